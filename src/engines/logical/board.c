@@ -43,6 +43,7 @@ static void initialize(LogicalBoard *board)
 	pg_atomic_init_u32(&board->wants_copy, 0);
 	pg_atomic_init_u64(&board->recovery_slot, 0);
 	pg_atomic_init_u32(&board->analyze_requests, 0);
+	pg_atomic_init_u64(&board->sequence_reset_slot, 0);
 	pg_atomic_init_u64(&board->sequence_readings, 0);
 	pg_atomic_init_u32(&board->slot_cost_us, 0);
 	pg_atomic_init_u32(&board->replaying_class, PACE_SMALL);

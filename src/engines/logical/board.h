@@ -133,8 +133,9 @@ typedef struct LogicalBoard
 
 	pg_atomic_uint32 wants_copy;    /* set by replay, and reset by the keeper when it is this node's turn */
 	pg_atomic_uint64 recovery_slot; /* paxos_recover(): replay skips what fails before this slot; or 0 */
-	pg_atomic_uint32 analyze_requests;  /* a new term or copy adds one, and the analyzer resets it */
-	pg_atomic_uint64 sequence_readings; /* orders the positions of cycling sequences */
+	pg_atomic_uint32 analyze_requests;    /* a new term or copy adds one, and the analyzer resets it */
+	pg_atomic_uint64 sequence_reset_slot; /* no later command is known to have moved a sequence back */
+	pg_atomic_uint64 sequence_readings;   /* orders the positions of cycling sequences */
 
 	pg_atomic_uint32 slot_cost_us;    /* replay: how long it typically takes per slot of the log */
 	pg_atomic_uint32 replaying_class; /* replay: the PaceClass of its transaction so far; never PACE_SLOW */

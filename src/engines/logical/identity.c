@@ -379,6 +379,12 @@ void replay_set_settings(const List *fields, GucAction action)
 	(void) set_config_option("row_security", "on", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);
 }
 
+/* An error that a user's function raises has the procedural language's text domain. */
+bool replay_error_is_transient(const ErrorData *error)
+{
+	return table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES && strncmp(error->domain, "pl", 2) != 0;
+}
+
 ErrorData *replay_try(void (*work)(void *argument), void *argument)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -402,7 +408,7 @@ ErrorData *replay_try(void (*work)(void *argument), void *argument)
 	PG_END_TRY();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
-	if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
+	if (error != NULL && replay_error_is_transient(error))
 		ReThrowError(error);
 	return error;
 }

@@ -43,6 +43,8 @@ extern const char *replay_search_path(Oid owner);
  */
 extern bool replay_trusts_by_contents;
 
+/* Whether the server itself has raised an error of a transient class.  A user's function can raise any SQLSTATE. */
+extern bool replay_error_is_transient(const ErrorData *error);
 /* Runs the function in a subtransaction, and returns its error or NULL.  A transient error, such as a full disk, is raised instead. */
 extern ErrorData *replay_try(void (*work)(void *argument), void *argument);
 /*

@@ -56,6 +56,7 @@ void row_writer_open(RowWriter *writer, ReplicatedTable *table)
 	writer->skips_indexes = false;
 	writer->is_bulk_update = false;
 	writer->settings = NULL;
+	writer->visit_entry = NULL;
 }
 
 void row_writer_close(RowWriter *writer)
@@ -129,10 +130,14 @@ static void make_entries_blindly(RowWriter *writer, TupleTableSlot *slot)
 	for (int i = 0; i < writer->result->ri_NumIndices; i++)
 	{
 		IndexInfo *info = writer->result->ri_IndexRelationInfo[i];
+		Relation index = writer->result->ri_IndexRelationDescs[i];
+		bool has_entry = info->ii_ReadyForInserts && row_writer_form_entry(writer, info, slot, values, nulls);
 
-		if (info->ii_ReadyForInserts && row_writer_form_entry(writer, info, slot, values, nulls))
-			(void) index_insert(writer->result->ri_IndexRelationDescs[i], values, nulls, &slot->tts_tid,
-								writer->table->relation, UNIQUE_CHECK_NO, false, info);
+		if (writer->visit_entry != NULL)
+			writer->visit_entry(writer->visitor, index, has_entry ? values : NULL, nulls);
+		if (has_entry)
+			(void) index_insert(index, values, nulls, &slot->tts_tid, writer->table->relation,
+								UNIQUE_CHECK_NO, false, info);
 	}
 }
 
@@ -150,7 +155,7 @@ static void make_entries(RowWriter *writer, TupleTableSlot *slot, CompatUpdateIn
 	row_writer_in_index = true;
 	if (writer->checks_constraints)
 		list_free(compat_update_index_tuples(writer->result, slot, writer->executor, which));
-	else if (writer->is_bulk_update && compat_update_all_indexes(which))
+	else if ((writer->is_bulk_update || writer->visit_entry != NULL) && compat_update_all_indexes(which))
 		make_entries_blindly(writer, slot);
 	else
 		list_free(compat_index_tuples_unchecked(writer->result, slot, writer->executor, which));

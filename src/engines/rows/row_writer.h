@@ -36,6 +36,9 @@ typedef struct RowWriter
 	bool is_bulk_update;
 	/* For the indexes' functions, in the form of unpinned_settings(); or NULL. */
 	const char *settings;
+	/* If set, this sees a row's entry for each index, unless it gets only some.  "values" is NULL if the predicate is false. */
+	void (*visit_entry)(void *argument, Relation index, const Datum *values, const bool *nulls);
+	void *visitor;
 } RowWriter;
 
 /*

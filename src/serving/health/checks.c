@@ -293,7 +293,9 @@ static void check_replay(Checker *checker)
 	if (term_node_has_fact(node->id, NODE_REPLAY, "stopped"))
 		report(checker, DEGRADED,
 			   psprintf("Replay on node %u has stopped, or is waiting for a copy.", node->id),
-			   psprintf("%s If no snapshot repairs it, run paxosctl clone there.", see_error));
+			   psprintf(
+				   "%s If no snapshot repairs it and the primary's copy is right, run paxosctl clone there.",
+				   see_error));
 	else if ((node->vitals & VITAL_REPLAY_BLOCKED) != 0 && progress.lag_ms >= REPLAY_BLOCKED_MS)
 		report(checker, DEGRADED,
 			   psprintf("Replay on node %u is blocked by a lock, and is %u s behind.", node->id, seconds),

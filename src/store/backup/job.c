@@ -240,11 +240,12 @@ static void copy_text(char to[TEXT_BYTES], const char *text)
 		memcpy(to, text, pg_mbcliplen(text, (int) strlen(text), TEXT_BYTES - 1));
 }
 
-/* A restore has this kind of worker while an engine loads or replays the users' data. */
+/* A restore has this kind of worker while an engine loads or replays the users' data.  Their functions can raise any SQLSTATE. */
 static bool could_be_skipped(const ErrorData *error)
 {
 	return worker_kind == WORKER_SCHEMA_REPLAY && !restore_skips_errors && !load_is_reading_source() &&
-		   table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES;
+		   (table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES ||
+			strncmp(error->domain, "pl", 2) == 0);
 }
 
 static void report_error(JobShared *shared)

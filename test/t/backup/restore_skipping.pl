@@ -49,6 +49,9 @@ CREATE FUNCTION gross(int, int DEFAULT 1) RETURNS int LANGUAGE sql AS 'SELECT $1
 CREATE FUNCTION salted(int) RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT $1 + current_setting('app.salt')::int$$;
 SET app.salt = 1;
 CREATE INDEX orders_salted ON orders (salted(id));
+CREATE FUNCTION hungry(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+CREATE INDEX orders_hungry ON orders (hungry(id));
+CREATE OR REPLACE FUNCTION hungry(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RAISE out_of_memory; END';
 CREATE TABLE late (id int PRIMARY KEY);
 CREATE TABLE index_names AS VALUES ('orders_salted'::regclass), ('late_pkey');
 SQL
@@ -92,7 +95,7 @@ my ($status, $out, $err) = $ctl->run('replicate', 'public');
 like("$status $err", qr/^0 .*WARNING: [^\n]*$_/s, qq{"replicate" warns about $_})
   for 'public\.history\.relid', 'public\.history\.version', 'everything', 'french', 'german_stem', 'intdict';
 unlike($err, qr/unaccent|spanish/, '... but not about unchanged text search objects');
-$old->query(1, 'DROP VIEW circle, prices; DROP INDEX orders_salted');
+$old->query(1, 'DROP VIEW circle, prices; DROP INDEX orders_salted, orders_hungry');
 my $owner_backup = $old->back_up;
 $old->stop(1);
 
@@ -113,7 +116,7 @@ is($status, 0, 'with the option, it succeeds') or diag $err;
 like($err, qr/WARNING:  skipped $_/, "... and lists $_")
   for q{3 of the rows of table public."saved 'acls'": role "\d+" does not exist}, '1 of the rows of table public.index_names',
   'a statement: .*\n.*VIEW public.circle', 'a statement: .*not unique\n.*VIEW public.prices', 'a statement: .*owner of event trigger',
-  'a statement: .*app.salt.*\n.*INDEX orders_salted', 'the transaction of revision \d+: .*app.salt',
+  'a statement: .*app.salt.*\n.*INDEX orders_salted', 'a statement: out_of_memory', 'the transaction of revision \d+: .*app.salt',
   'the transaction of revision \d+: .*missing or different';
 $new->primary;
 is($new->query(1, q{SELECT count(*), sum(id) FROM "saved 'acls'"}), '11997|' . (6000 * 12001 - 19001), "a table's other rows are restored");

@@ -118,13 +118,14 @@ CREATE TABLE stamps AS SELECT timestamp '2020-07-01' AS at;
 $changes
 SQL
 
-$cluster->as_app(<<'SQL');
+replays("an index function that needs the writer's settings", <<'SQL');
 CREATE FUNCTION day_of(text) RETURNS date IMMUTABLE LANGUAGE sql AS 'SELECT $1::date';
 CREATE TABLE texts (day text);
 CREATE INDEX ON texts (day_of(day));
+SET datestyle = 'ISO, DMY';
+INSERT INTO texts VALUES ('31/12/2020');
+DELETE FROM texts;
 SQL
-is($cluster->try_as_app(q{SET datestyle = 'ISO, MDY'; INSERT INTO texts VALUES ('12/31/2020')})->{state},
-	'22008', 'index functions are checked under the settings of replay');
 
 SKIP:
 {

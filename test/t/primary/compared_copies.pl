@@ -31,6 +31,7 @@ CREATE FUNCTION round(float8, int) RETURNS numeric IMMUTABLE LANGUAGE sql AS 'SE
 CREATE FUNCTION array_length(int[], int) RETURNS int IMMUTABLE RETURN 0;
 CREATE TABLE users (email citext PRIMARY KEY, host text GENERATED ALWAYS AS (substring(email::text FROM '@(.*)')) STORED);
 CREATE TABLE bans (email citext PRIMARY KEY);
+CREATE AGGREGATE total(int) (sfunc = int4pl, stype = int, finalfunc_extra);
 INSERT INTO users VALUES ('Ann@example.org');
 INSERT INTO bans VALUES ('ann@example.org');
 CREATE VIEW banned AS SELECT email, round(1.5::float8, 1) AS own, round(1.5, 1) FROM users JOIN bans USING (email);
@@ -38,7 +39,7 @@ SQL
 	$cluster->query($copied, 'SELECT paxos_sync()');
 	$cluster->resync($copied, 'users');
 	is($cluster->query($copied, 'SELECT count(*) FROM banned'), 1, 'a join on citext keeps its meaning beside overloads of built-in functions');
-	$cluster->as_app('ALTER TABLE users ADD a int');
+	$cluster->as_app('DROP AGGREGATE total(int); ALTER TABLE users ADD a int');
 	is($cluster->disagreements, '', 'substring(x FROM y) is no difference');
 	like(prove(), qr/^0 /, 'the proof of a backup agrees');
 };
@@ -78,9 +79,15 @@ subtest 'a copy that has another meaning' => sub {
 	$cluster->comes_to_show($primary, 'SELECT count(*) FROM paxos_verify() WHERE agrees', 3, 'an exact copy repairs it');
 };
 
+subtest "a copy that forgets the options of an extension's dictionary" => sub {
+	$cluster->query($primary, 'CREATE EXTENSION dict_int; ALTER TEXT SEARCH DICTIONARY intdict (MAXLEN = 10)');
+	like(prove(), qr/^1 .*text search dictionary public.intdict/s, 'is detected too');
+	$cluster->query($primary, 'DROP EXTENSION dict_int');
+};
+
 subtest 'a snapshot that cannot be loaded' => sub {
 	$cluster->as_app('CREATE VIEW circle AS SELECT 1 AS n; CREATE OR REPLACE VIEW circle AS SELECT n FROM circle');
-	$cluster->query($copied, "SELECT paxos_sync(); $local; UPDATE pg_proc SET procost = 7 WHERE proname = 'round' AND oid > 16383");
+	$cluster->query($copied, "SELECT paxos_sync(); $local; UPDATE pg_proc SET prosecdef = true WHERE proname = 'round' AND oid > 16383");
 	$cluster->disagreements;
 	$cluster->wait_for('the failures', sub { health() =~ /Node $copied cannot load a snapshot/ });
 	like(health(), qr/cannot load a snapshot.*paxosctl clone/, 'health says so, and names the remedy');
@@ -95,6 +102,7 @@ subtest 'a primary that differs from the majority' => sub {
 	$cluster->expect([ $cluster->ids ], 'stall failed_snapshot');
 	$cluster->disagreements;
 	await_stop($_) for $copied, $other;
+	like(health(), qr/primary's replicated tables differ from those of the majority/, 'health says so');
 	is($cluster->try($primary, "SELECT paxos_transfer_primary($other)")->{state}, '55000', 'no secondary is promoted');
 	$cluster->stop($primary);
 	$cluster->wait_for('the recovery', sub { $cluster->try($other, 'SELECT paxos_recover(force => true)')->{ok} });

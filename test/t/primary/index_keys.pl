@@ -76,6 +76,35 @@ SQL
 	$cluster->wait_for('the row', sub { $cluster->try($secondary, 'SELECT count(*) FROM items')->{out} eq '1' });
 	like(slurp_file($cluster->node($secondary)->logfile), qr/keys of index "items_tenant" differ from the primary's/, 'is detected');
 	is($cluster->query($secondary, 'SELECT count(*) FROM items WHERE tenant_of(project) = 7'), 1, '... and repaired');
+
+	$cluster->as_app(<<'SQL');
+CREATE FUNCTION node_of(int) RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT $1 * current_setting('paxoskv.node_id')::int$$;
+CREATE TABLE counters (id int PRIMARY KEY, factor int, n int);
+CREATE INDEX counters_node ON counters (n) WHERE node_of(factor) = 1;
+SQL
+	$cluster->as_app('INSERT INTO counters SELECT i, 0, 0 FROM generate_series(1, 500) AS i; UPDATE counters SET n = 1');
+	is($cluster->query($secondary, 'SELECT sum(n) FROM counters'), 500, 'equal keys of a large statement raise no alarm');
+	unlike(slurp_file($cluster->node($secondary)->logfile), qr/"counters_node" differ/, '... nor does an update of other columns');
+	$cluster->as_app('UPDATE counters SET factor = 1 WHERE id = 1');
+	$cluster->wait_for('the update', sub { $cluster->try($secondary, 'SELECT sum(factor) FROM counters')->{out} eq '1' });
+	like(slurp_file($cluster->node($secondary)->logfile), qr/"counters_node" differ/, 'a predicate that differs for an updated row is detected');
+};
+
+subtest 'a recovery' => sub {
+	my $three = PaxosKV::Primary->new(conf => "paxoskv.max_apply_delay = -1\n");
+	my ($lost, $chosen, $other) = ($three->primary, $three->secondaries);
+	$three->as_app(<<'SQL');
+CREATE FUNCTION node_of(int) RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT $1 * current_setting('paxoskv.node_id')::int$$;
+CREATE TABLE t (n int);
+CREATE INDEX ON t (node_of(n));
+SQL
+	$three->expect([ $chosen, $other ], 'difference stall snapshot failed_snapshot');
+	$three->pause_replay($chosen, $other);
+	$three->as_app('INSERT INTO t VALUES (1)');
+	$three->kill($lost);
+	$three->resume($_) for $chosen, $other;
+	$three->wait_for('the recovery', sub { $three->try($chosen, 'SELECT paxos_recover(force => true)')->{ok} });
+	is($three->query($three->primary, 'TABLE t'), 1, 'skips no transaction for the sake of its keys');
 };
 
 done_testing();

@@ -62,4 +62,14 @@ $cluster->wait_for('the second base backup', sub { (() = glob "$archive/*.pxb") 
 $archiver->{handle}->signal('INT');
 unlike((PaxosKV::Ctl::finish($archiver))[2], qr/gap|can be restored/, 'healing causes a base backup, but no gap in the archive');
 
+$cluster->query($primary, 'DROP TABLE t');
+$cluster->as_app(<<'SQL');
+CREATE FUNCTION shift(int) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN current_setting('app.shift', true); END$$;
+CREATE TABLE u (n int);
+CREATE INDEX ON u (shift(n));
+SQL
+$cluster->query($primary, 'ALTER DATABASE postgres RESET app.shift');
+$cluster->as_app('INSERT INTO u VALUES (1)');
+is($cluster->query($blocked, 'TABLE u'), 1, 'replay forgets a setting that the database no longer has');
+
 done_testing();

@@ -45,4 +45,13 @@ is(ask($_, "$draw; SELECT 1 / 0"), '22012', 'a request fails after it has return
 $cluster->kill(1);
 check('after a crash', @sessions, $failed, $aborted);
 
+$cluster->start(1);
+transfer(1);
+my $stale = $cluster->wire(3);
+is(ask($stale, "BEGIN; SELECT nextval('blocks'); ROLLBACK; SELECT 1"), 1, 'a session rolls back a number, and stays idle');
+$cluster->change('ALTER SEQUENCE blocks RESTART');
+$cluster->kill(1);
+ask($stale, 'SELECT 1');
+is(ask($cluster->wire(3), "SELECT nextval('blocks')"), 1, '... which does not undo a later restart of the sequence at a failover');
+
 done_testing();

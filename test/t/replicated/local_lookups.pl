@@ -39,6 +39,7 @@ is(define($_)->{state}, '00000', "accepted: $_")
   'CREATE VIEW numbered AS SELECT box_for(size) FROM boxes',
   'CREATE TABLE IF NOT EXISTS boxes ()';
 is($cluster->query(1, "SELECT 'small'::replicated.size + 1 #+ 1"), 9, 'the local objects are still there');
+is(define('DROP FUNCTION box_for CASCADE')->{state}, '00000', 'DDL can drop a local cast along with its function');
 
 # DROP ATTRIBUTE could make two keys equal (M10).
 is(define("CREATE TABLE keyed (k $_ PRIMARY KEY)")->{state}, '0A000', "a key cannot have type $_") for 'boxes', 'crates[]';

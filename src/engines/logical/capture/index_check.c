@@ -9,6 +9,7 @@
 
 #include "access/htup_details.h"
 #include "access/relation.h"
+#include "access/sysattr.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
@@ -37,11 +38,14 @@
 #include "engines/logical/pending_index.h"
 #include "engines/logical/spool.h"
 #include "engines/rows/table.h"
+#include "libs/command/row.h"
 
 typedef struct CheckedIndex
 {
 	Oid id;
-	uint64 hash; /* of its keys so far, in the order of the rows */
+	uint64 hash;        /* of its keys so far, in the order of the rows */
+	Bitmapset *columns; /* that its expressions and predicate use, as pull_varattnos() returns them */
+	bool is_affected;   /* the current row has a new value in one of them */
 	List *expressions;
 	Expr *predicate;
 	List *expression_states;
@@ -297,8 +301,10 @@ static List *add_index(IndexCheck *check, Oid id)
 						  .predicate = stored_expression(id, Anum_pg_index_indpred)};
 	List *both = list_make2(index.expressions, index.predicate);
 
-	if (calls_interpreted((Node *) both, NULL) || checks_domain((Node *) both, NULL))
-		check->indexes = lappend(check->indexes, memcpy(palloc(sizeof(index)), &index, sizeof(index)));
+	if (!calls_interpreted((Node *) both, NULL) && !checks_domain((Node *) both, NULL))
+		return both;
+	pull_varattnos((Node *) both, 1, &index.columns);
+	check->indexes = lappend(check->indexes, memcpy(palloc(sizeof(index)), &index, sizeof(index)));
 	return both;
 }
 
@@ -344,46 +350,60 @@ static void prepare(IndexCheck *check)
 	MemoryContextSwitchTo(context);
 }
 
-/* Keys are hashed as text, because their bytes can contain OIDs.  Both sides have the same settings. */
-static void evaluate(CheckedIndex *index, ExprContext *context)
+/* An update that leaves an index's columns alone may make no entry in replay, so it is not hashed.  Both sides go by the step. */
+bool index_keys_expect(IndexCheck *check, const ReplicatedTable *table, const char *row)
 {
-	bool is_indexed = ExecQual(index->predicate_state, context);
+	bool affects_any = false;
 	ListCell *cell;
 
-	index->hash = hash_combine64(index->hash, is_indexed);
-	foreach (cell, is_indexed ? index->expression_states : NIL)
+	foreach (cell, check != NULL ? check->indexes : NIL)
 	{
-		ExprState *expression = lfirst(cell);
-		bool is_null;
-		Datum key = ExecEvalExpr(expression, context, &is_null);
+		CheckedIndex *index = lfirst(cell);
+		struct row_reader reader = row_open(row);
+
+		index->is_affected = false;
+		for (int i = 0; i < Min(reader.n_columns, table->n_columns); i++)
+			index->is_affected |=
+				row_next(&reader).format != ROW_UNCHANGED &&
+				(bms_is_member(table->columns[i].number - FirstLowInvalidHeapAttributeNumber,
+							   index->columns) ||
+				 bms_is_member(-FirstLowInvalidHeapAttributeNumber, index->columns));
+		affects_any |= index->is_affected;
+	}
+	return affects_any;
+}
+
+/*
+ * Takes the result of each expression, or NULL if the predicate is false.  Keys are hashed as text, because their bytes can contain OIDs.
+ * Both sides have the same settings.
+ */
+static void hash_keys(CheckedIndex *index, const Datum *keys, const bool *nulls)
+{
+	if (!index->is_affected)
+		return;
+	index->hash = hash_combine64(index->hash, keys != NULL);
+	for (int i = 0; keys != NULL && i < list_length(index->expressions); i++)
+	{
 		const char *text;
 		bool is_varlena;
 		Oid output;
 
-		getTypeOutputInfo(exprType((Node *) expression->expr), &output, &is_varlena);
-		text = is_null ? "" : OidOutputFunctionCall(output, key);
-		index->hash = hash_combine64(index->hash, state_hash_bytes(is_null, text, (uint32) strlen(text)).low);
+		getTypeOutputInfo(exprType(list_nth(index->expressions, i)), &output, &is_varlena);
+		text = nulls[i] ? "" : OidOutputFunctionCall(output, keys[i]);
+		index->hash =
+			hash_combine64(index->hash, state_hash_bytes(nulls[i], text, (uint32) strlen(text)).low);
 	}
 }
 
-void index_keys_add_row(IndexCheck *check, TupleTableSlot *row)
+static void evaluate(CheckedIndex *index, ExprContext *context)
 {
-	int level = NewGUCNestLevel();
-	ExprContext *context;
-	MemoryContext caller;
-	ListCell *cell;
+	bool is_indexed = ExecQual(index->predicate_state, context);
+	Datum keys[INDEX_MAX_KEYS];
+	bool nulls[INDEX_MAX_KEYS];
 
-	use_unpinned_settings(check->user_settings, false);
-	if (check->executor == NULL)
-		prepare(check);
-	context = GetPerTupleExprContext(check->executor);
-	context->ecxt_scantuple = row;
-	caller = MemoryContextSwitchTo(context->ecxt_per_tuple_memory);
-	foreach (cell, check->indexes)
-		evaluate(lfirst(cell), context);
-	MemoryContextSwitchTo(caller);
-	ResetExprContext(context);
-	AtEOXact_GUC(false, level);
+	for (int i = 0; is_indexed && i < list_length(index->expression_states); i++)
+		keys[i] = ExecEvalExprSwitchContext(list_nth(index->expression_states, i), context, &nulls[i]);
+	hash_keys(index, is_indexed ? keys : NULL, nulls);
 }
 
 /* Returns what precedes the index's hash in a step, or NULL if the index is invalid or gone. */
@@ -428,7 +448,9 @@ static void describe_check(void *table)
 void index_check_row(IndexCheck *check, TupleTableSlot *row)
 {
 	ErrorContextCallback callback = {.previous = error_context_stack, .callback = describe_check};
+	ExprContext *context;
 	Identity identity;
+	ListCell *cell;
 
 	if (check == NULL)
 		return;
@@ -438,7 +460,14 @@ void index_check_row(IndexCheck *check, TupleTableSlot *row)
 		return;
 	callback.arg = RelationGetRelationName(check->table);
 	error_context_stack = &callback;
-	index_keys_add_row(check, row);
+	use_unpinned_settings(check->user_settings, false);
+	if (check->executor == NULL)
+		prepare(check);
+	context = GetPerTupleExprContext(check->executor);
+	context->ecxt_scantuple = row;
+	foreach (cell, check->indexes)
+		evaluate(lfirst(cell), context);
+	ResetExprContext(context);
 	error_context_stack = callback.previous;
 	replay_restore(identity);
 }
@@ -487,9 +516,9 @@ char *index_check_end(IndexCheck *check)
 	return hashes;
 }
 
-IndexCheck *index_keys_begin(Relation table, const char *settings)
+IndexCheck *index_keys_begin(Relation table)
 {
-	IndexCheck check = {.table = table, .memory = CurrentMemoryContext, .user_settings = settings};
+	IndexCheck check = {0};
 	ListCell *cell;
 
 	foreach (cell, RelationGetIndexList(table))
@@ -498,26 +527,42 @@ IndexCheck *index_keys_begin(Relation table, const char *settings)
 	return check.indexes != NIL ? memcpy(palloc(sizeof(check)), &check, sizeof(check)) : NULL;
 }
 
+void index_keys_add_entry(void *check, Relation index, const Datum *values, const bool *nulls)
+{
+	Datum keys[INDEX_MAX_KEYS];
+	bool key_nulls[INDEX_MAX_KEYS];
+	ListCell *cell;
+	int n = 0;
+
+	for (int i = 0; values != NULL && i < IndexRelationGetNumberOfAttributes(index); i++)
+		if (index->rd_index->indkey.values[i] == InvalidAttrNumber)
+		{
+			keys[n] = values[i];
+			key_nulls[n++] = nulls[i];
+		}
+	foreach (cell, ((IndexCheck *) check)->indexes)
+		if (((CheckedIndex *) lfirst(cell))->id == RelationGetRelid(index))
+			hash_keys(lfirst(cell), values != NULL ? keys : NULL, key_nulls);
+}
+
 /* Indexes are created, renamed and dropped beside open transactions, so one that only one side has is not compared. */
-void index_keys_end(IndexCheck *check, const char *primary_hashes, int level)
+void index_keys_compare(const IndexCheck *check, const char *primary_hashes, int level)
 {
 	ListCell *cell;
 
-	if (check == NULL || check->executor == NULL)
-		return;
-	FreeExecutorState(check->executor);
-	foreach (cell, primary_hashes != NULL ? check->indexes : NIL)
+	foreach (cell, check->indexes)
 	{
 		const CheckedIndex *index = lfirst(cell);
 		const char *label = label_of(index);
 		const char *found = label != NULL ? strstr(primary_hashes, label) : NULL;
 
 		if (found != NULL && strtou64(found + strlen(label), NULL, 10) != index->hash)
-			ereport(level,
-					(errcode(ERRCODE_DATA_CORRUPTED),
-					 errmsg("the keys of index \"%s\" differ from the primary's", get_rel_name(index->id)),
-					 errdetail(
-						 "One of its functions is marked IMMUTABLE, but has another result on this node.")));
+			ereport(
+				level,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the keys of index \"%s\" differ from the primary's", get_rel_name(index->id)),
+				 errdetail("One of its functions is marked IMMUTABLE, but has another result on this node."),
+				 errhint("Correct the function, and run REINDEX on the primary.")));
 	}
 }
 

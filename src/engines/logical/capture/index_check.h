@@ -10,6 +10,7 @@
 #include "utils/relcache.h"
 
 #include "engines/logical/identity.h"
+#include "engines/rows/table.h"
 
 typedef struct IndexCheck IndexCheck;
 
@@ -27,11 +28,13 @@ extern void index_check_row(IndexCheck *check, TupleTableSlot *row);
 /* Returns the hashes of the keys that the rows have had in each index, or NULL if none were computed (M50). */
 extern char *index_check_end(IndexCheck *check);
 
-/* The same for replay, which must have become the table's owner.  The first returns NULL if no index has keys to compare. */
-extern IndexCheck *index_keys_begin(Relation table, const char *settings);
-extern void index_keys_add_row(IndexCheck *check, TupleTableSlot *row);
-/* Compares the keys with the result of index_check_end(), unless that is NULL, and reports a difference at that level. */
-extern void index_keys_end(IndexCheck *check, const char *primary_hashes, int level);
+/* Call this before each row is checked or replayed, with its bytes.  Returns whether any keys of it are hashed.  The check may be NULL. */
+extern bool index_keys_expect(IndexCheck *check, const ReplicatedTable *table, const char *row);
+/* Replay hashes the entries that it makes.  The first function returns NULL if no index calls a user's function. */
+extern IndexCheck *index_keys_begin(Relation table);
+extern void index_keys_add_entry(void *check, Relation index, const Datum *values, const bool *nulls);
+/* Takes the result of index_check_end(), and reports a difference at that level. */
+extern void index_keys_compare(const IndexCheck *check, const char *primary_hashes, int level);
 
 /* Sets the role and search_path for the table's index functions, until replay_restore().  Returns false if no role is safe. */
 extern bool index_check_become(Oid table, Identity *identity);

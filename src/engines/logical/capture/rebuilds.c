@@ -13,6 +13,7 @@
 #include "utils/snapmgr.h"
 
 #include "engines/logical/capture/ddl_capture.h"
+#include "engines/logical/capture/index_check.h"
 #include "engines/logical/capture/rebuilds.h"
 #include "engines/logical/capture/send_rows.h"
 #include "engines/logical/identity.h"
@@ -54,6 +55,7 @@ static void send_rebuild(Oid index)
 	/* The statement may have released its locks, so the index can be gone. */
 	if ((name = get_rel_name(index)) == NULL)
 		return;
+	index_check_sample(table);
 	name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(index)), name);
 	fields = list_concat(ddl_fields_of_sql(psprintf("REINDEX INDEX %s", name), NULL), ddl_current_settings());
 	fields =

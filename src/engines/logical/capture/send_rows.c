@@ -305,6 +305,7 @@ static void append_new_row(Source *source, TupleTableSlot *row, TupleTableSlot *
 		return;
 	replicated_check_row(source->table, source->step.data + begin);
 	check_object_names(source->table, row);
+	(void) index_keys_expect(source->index_check, source->table, source->step.data + begin);
 	index_check_row(source->index_check, row);
 	row_sizes_check(source->table->relation, row);
 }

@@ -42,6 +42,7 @@
 #include "serving/session/records.h"
 #include "serving/term/term.h"
 #include "store/shared/settings.h"
+#include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
 #define SEQUENCES_PER_COMMIT Min(500, locks_capacity() / 8)
@@ -144,6 +145,12 @@ static FormData_pg_sequence_data send_position(StepSink sink, Oid sequence, Posi
 void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back)
 {
 	(void) send_position(sink, sequence, may_move_back ? POSITION_EXACT : POSITION_AT_LEAST);
+}
+
+/* The current command may restart or replace a sequence, after which no session's earlier numbers must advance it. */
+static void note_reset(void)
+{
+	pg_atomic_write_u64(&logical_board->sequence_reset_slot, pg_atomic_read_u64(&paxos_shared->chosen_slot));
 }
 
 /* ---------------------------------------------------------------- replay */
@@ -249,6 +256,8 @@ static void move_to(Oid sequence, Position position)
 		is_newer = true;
 	if (!is_newer && position.mode == POSITION_AT_LEAST)
 		return;
+	if (!is_newer && position.value != read_position(sequence, NULL).last_value)
+		note_reset();
 	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(sequence), Int64GetDatum(position.value),
 							   BoolGetDatum(position.is_called));
 	if (last != NULL)
@@ -298,6 +307,7 @@ void sequences_prepare_for_ddl(Node *statement)
 {
 	ListCell *cell;
 
+	note_reset();
 	foreach (cell, IsA(statement, AlterTableStmt) ? ((AlterTableStmt *) statement)->cmds : NIL)
 		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AlterColumnType)
 			restart_identity(statement_relation(statement), lfirst_node(AlterTableCmd, cell)->name);
@@ -675,6 +685,8 @@ static List *sequences_of_others(const List *used)
 	bool has_overflowed;
 	List *sequences;
 
+	if (outdates)
+		note_reset();
 	do
 		sequences = keep_replicated(list_difference_oid(read_set(&has_overflowed), used));
 	while (!protect_positions(sequences, has_overflowed, outdates));
@@ -876,6 +888,7 @@ bool drawn_numbers_exist(bool only_changes)
 /* A sequence that DDL has locked may have a position that is not committed.  A cycling one repeats its numbers anyway. */
 void drawn_numbers_save(StringInfo record)
 {
+	uint64 slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	ListCell *cell;
 
 	foreach (cell, drawn.sequences)
@@ -891,6 +904,7 @@ void drawn_numbers_save(StringInfo record)
 				record_add_text(record, get_namespace_name(get_rel_namespace(id)));
 				record_add_text(record, get_rel_name(id));
 				pq_sendint64(record, read_position(id, NULL).last_value);
+				pq_sendint64(record, slot);
 			}
 			UnlockRelationOid(id, AccessShareLock);
 		}
@@ -899,13 +913,20 @@ void drawn_numbers_save(StringInfo record)
 	drawn.is_saved = record->len > 0;
 }
 
-/* Other sessions may be drawing numbers already, so setval() could move the sequence back. */
-static void draw_through(Oid sequence, Position position)
+/*
+ * Other sessions may be drawing numbers already, so setval() could move the sequence back.  The position is as of that slot.  If the sequence
+ * may have been restarted since, it must stay where it is, and the session ends instead.
+ */
+static void draw_through(Oid sequence, Position position, uint64 slot)
 {
 	FormData_pg_sequence options;
 
 	LockRelationOid(sequence, RowExclusiveLock);
 	options = read_options(sequence);
+	if (pg_atomic_read_u64(&logical_board->sequence_reset_slot) > slot &&
+		is_ahead(sequence, &options, position))
+		ereport(ERROR, (errmsg("sequence \"%s\" may have been restarted since the session drew a number",
+							   get_rel_name(sequence))));
 	if (((double) position.value - (double) read_position(sequence, NULL).last_value) /
 			(double) options.seqincrement >
 		LOST_NUMBERS_MAX)
@@ -927,9 +948,10 @@ void drawn_numbers_restore(StringInfo record)
 		Oid schema = get_namespace_oid(pq_getmsgrawstring(record), true);
 		Oid id = get_relname_relid(pq_getmsgrawstring(record), schema);
 		Position position = {.value = pq_getmsgint64(record), .is_called = true};
+		uint64 slot = pq_getmsgint64(record);
 
 		if (is_replicated_sequence(id))
-			draw_through(id, position);
+			draw_through(id, position, slot);
 	}
 	ResetSequenceCaches();
 	drawn.has_changed = drawn.is_saved = true;

@@ -106,6 +106,7 @@ typedef struct Layout
 		Oid referenced;
 		AttrNumber table; /* for column numbers: the column that has their table */
 		bool is_ignored;
+		bool is_wording;
 	} at[FLEXIBLE_ARRAY_MEMBER]; /* by column number */
 } Layout;
 
@@ -276,7 +277,7 @@ static char *column_name(Oid table, AttrNumber column)
 
 /*
  * An expression or query is reduced to the set of the constants, functions, operators, tables and columns in it.  Its shape changes
- * when it is dumped and parsed again, and deparsing it would lock its tables.
+ * when it is dumped and parsed again, and deparsing it would lock its tables.  Constants and built-in objects count as wording.
  */
 typedef struct Leaves
 {
@@ -463,19 +464,43 @@ char *catalog_object_name(Oid catalog, Oid object)
 	return name;
 }
 
+/* Names, references and privileges always belong to the meaning.  Of the other columns, which a dump is free to treat as tuning, only these do. */
+static bool is_wording(const Layout *layout, Form_pg_attribute column)
+{
+	static const char essential[] =
+		" relkind relrowsecurity relforcerowsecurity reloptions attnotnull atttypmod attgenerated attidentity"
+		" typnotnull prosrc prosecdef proconfig proisstrict proleakproof polcmd polpermissive tgenabled "
+		"tgtype"
+		" tgargs ev_enabled evtenabled indisunique contype confupdtype confdeltype dictinitoption "
+		"seqincrement"
+		" seqmin seqmax seqcycle setconfig admin_option inherit_option set_option ";
+	Oid element = get_element_type(column->atttypid);
+	Oid type = OidIsValid(element) ? element : column->atttypid;
+
+	return type != NAMEOID && type != OIDOID && type != REGPROCOID && type != ACLITEMOID &&
+		   type != PG_NODE_TREEOID && layout->at[column->attnum].table == InvalidAttrNumber &&
+		   layout->catalog != AuthIdRelationId &&
+		   strstr(essential, psprintf(" %s ", NameStr(column->attname))) == NULL;
+}
+
 char *catalog_row_text(const CatalogRow *row, const char *ignored)
 {
 	Layout *layout = layout_of(row->catalog);
 	List *texts = NIL;
+	List *wording = NIL;
 
 	for (int i = 0; !layout->knows_ignored && i < row->columns->natts; i++)
+	{
 		layout->at[i + 1].is_ignored =
 			strstr(ignored, psprintf(" %s ", NameStr(TupleDescAttr(row->columns, i)->attname))) != NULL;
+		layout->at[i + 1].is_wording = is_wording(layout, TupleDescAttr(row->columns, i));
+	}
 	layout->knows_ignored = true;
 	for (int i = 0; i < row->columns->natts; i++)
 	{
 		Form_pg_attribute column = TupleDescAttr(row->columns, i);
 		Oid referenced = column->atttypid == OIDOID ? layout->at[i + 1].referenced : InvalidOid;
+		List **list;
 
 		if (layout->at[i + 1].is_ignored)
 			continue;
@@ -483,7 +508,9 @@ char *catalog_row_text(const CatalogRow *row, const char *ignored)
 			OidIsValid(oid_in(row, column->attnum)) &&
 			object_placement(referenced, oid_in(row, column->attnum)) == PLACED_LOCAL)
 			return NULL;
-		texts = lappend(lappend(texts, NameStr(column->attname)), value_text(row, column->attnum));
+		list = layout->at[i + 1].is_wording ? &wording : &texts;
+		*list = lappend(lappend(*list, NameStr(column->attname)), value_text(row, column->attnum));
 	}
-	return join_texts(texts, false);
+	return psprintf("%s " WORDING_BEGIN "%s" WORDING_END, join_texts(texts, false),
+					join_texts(wording, false));
 }

@@ -14,8 +14,8 @@
 #include "nodes/pg_list.h"
 
 /*
- * These enclose an expression's constants, and its built-in functions and operators.  A dump could reword those without
- * changing their meaning.  If it does change a meaning, a name resolves to another object, and that shows outside.
+ * These enclose the *wording* in a row's text: what a dump could change or lose without changing an answer or a privilege.  If a dump does
+ * change a meaning, a name resolves to another object, and that shows outside.
  */
 #define WORDING_BEGIN "\001"
 #define WORDING_END "\002"

@@ -37,6 +37,7 @@
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_ts_config.h"
 #include "catalog/pg_ts_config_map.h"
+#include "catalog/pg_ts_dict.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
@@ -108,16 +109,15 @@ static uint64 hash_of(const char *text)
 
 static uint64 hash_without_wording(const char *text)
 {
-	uint64 hash = 0;
+	StringInfo meaning = makeStringInfo();
 
-	while (*text != '\0')
+	for (int depth = 0; *text != '\0'; text++)
 	{
-		size_t length = strcspn(text, WORDING_BEGIN);
-
-		hash = state_hash_bytes(hash, text, (uint32) length).low;
-		text += length + strcspn(text + length, WORDING_END);
+		depth += (*text == WORDING_BEGIN[0]) - (*text == WORDING_END[0]);
+		if (depth <= 0)
+			appendStringInfoChar(meaning, *text);
 	}
-	return hash;
+	return hash_of(meaning->data);
 }
 
 /* ---------------------------------------------------------------- which objects */
@@ -177,6 +177,9 @@ static CatalogRow *compared_row(Oid catalog, Oid object)
 	if (named_catalog(catalog) == NULL || object_placement(catalog, object) != PLACED_REPLICATED ||
 		(row = catalog_row(catalog, object)) == NULL)
 		return NULL;
+	/* Users are meant to configure these, even those of an extension, and a dump forgets that. */
+	if (catalog == TSDictionaryRelationId || catalog == TSConfigRelationId)
+		return row;
 	return is_defined_by_user(row, object) && !belongs_to_extension(catalog, object) ? row : NULL;
 }
 
@@ -372,7 +375,7 @@ bool describe_object(Oid catalog, Oid object, Description *description)
 			texts = lappend(texts, describe_part(&parts[i], object));
 	/* A schema that was adopted empty keeps each node's comment, and an extension's comes from its package. */
 	if (catalog != NamespaceRelationId && catalog != ExtensionRelationId)
-		texts = lappend(texts, describe_comments(catalog, object));
+		texts = lappend(texts, psprintf(WORDING_BEGIN "%s" WORDING_END, describe_comments(catalog, object)));
 	if (catalog == AuthIdRelationId)
 		texts = lappend(texts, describe_login(row));
 	if (relation != NULL && relation->relkind == RELKIND_PARTITIONED_TABLE)

@@ -24,7 +24,7 @@ typedef struct Description
 	char *name; /* such as "constraint public.orders.orders_pkey"; equal across major versions too */
 	char *text; /* for the server log */
 	uint64 hash;
-	uint64 meaning; /* the hash of the text without the wording of its expressions (catalog_rows.h) */
+	uint64 meaning; /* the hash of the text without its wording (catalog_rows.h) */
 	DescribedKind kind;
 } Description;
 

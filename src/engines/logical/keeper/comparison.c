@@ -119,8 +119,8 @@ static void warn_of_difference(uint32 node_id, SchemaDifference difference, cons
 					  hint != NULL ? errhint("%s", hint) : 0));
 }
 
-/* Returns by how many votes the primary's rows and definitions lead all others in that comparison. */
-static int lead_of_primary(uint32 primary_id, CheckResult primary)
+/* Returns by how many votes a node's rows and definitions lead all others in the comparison that had this result there. */
+static int lead_of(uint32 candidate_id, CheckResult candidate)
 {
 	MembersView *view = palloc(sizeof(MembersView));
 	int lead = 0;
@@ -130,8 +130,8 @@ static int lead_of_primary(uint32 primary_id, CheckResult primary)
 	{
 		uint32 node_id = view->config.members[i].node_id;
 		CheckResult result = result_of(node_id);
-		bool agrees = is_same_check(result, primary) && strcmp(result.hash, primary.hash) == 0 &&
-					  summary_compare(node_id, primary_id, primary.slot).sum == 0;
+		bool agrees = is_same_check(result, candidate) && strcmp(result.hash, candidate.hash) == 0 &&
+					  summary_compare(node_id, candidate_id, candidate.slot).sum == 0;
 
 		if (!view->config.members[i].learner)
 			lead += agrees ? 1 : -1;
@@ -167,8 +167,7 @@ static void judge_own_result(uint64 slot, uint32 primary_id, CheckResult own, Ch
 	bool is_certain = difference.is_certain || strcmp(own.hash, primary.hash) != 0;
 	const char *majority = majority_hash(own);
 
-	if (!is_certain &&
-		(majority == NULL || (difference.sum != 0 && lead_of_primary(primary_id, primary) <= 0)))
+	if (!is_certain && (majority == NULL || (difference.sum != 0 && lead_of(primary_id, primary) <= 0)))
 		return;
 	if (!pg_atomic_compare_exchange_u64(&logical_board->hashed_slot, &slot, 0))
 		return;
@@ -210,16 +209,28 @@ static void compare_own_result(void)
 	if (slot != 0 && own.slot == slot)
 		judge_own_result(slot, primary_id, own, primary);
 	/* A tie, as between two voters, is enough if the copy would lose no row. */
-	if (is_disputed() && lead_of_primary(primary_id, primary) + (strcmp(own.hash, primary.hash) == 0) > 0)
+	if (is_disputed() && lead_of(primary_id, primary) + (strcmp(own.hash, primary.hash) == 0) > 0)
 		(void) pg_atomic_fetch_and_u32(&logical_board->has_diverged, ~DIVERGED_DISPUTED);
 }
 
 bool checker_is_outvoted(uint32 node_id)
 {
+	MembersView *view = palloc(sizeof(MembersView));
 	CheckResult result = result_of(node_id);
-	const char *majority = result.slot != 0 ? majority_hash(result) : NULL;
 
-	return majority != NULL && strcmp(majority, result.hash) != 0;
+	client_copy_members(view);
+	for (uint32 i = 0; result.slot != 0 && i < view->config.n_members; i++)
+	{
+		uint32 other_id = view->config.members[i].node_id;
+		CheckResult other = result_of(other_id);
+
+		if (is_same_check(other, result) && other_id != node_id &&
+			(strcmp(other.hash, result.hash) != 0 ||
+			 summary_compare(node_id, other_id, result.slot).is_certain) &&
+			lead_of(other_id, other) > 0)
+			return true;
+	}
+	return false;
 }
 
 bool checker_has_found_divergence(void)

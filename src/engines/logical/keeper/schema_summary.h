@@ -29,7 +29,7 @@ extern char *summary_text(const SchemaSummary *summary);
 typedef struct SchemaDifference
 {
 	uint64 sum;         /* of the objects that differ; 0 if none does, or if that is not known */
-	bool is_certain;    /* the objects differ in more than the wording of their expressions */
+	bool is_certain;    /* the objects differ in more than their wording */
 	const char *detail; /* a sentence that names objects and tables, or NULL */
 } SchemaDifference;
 

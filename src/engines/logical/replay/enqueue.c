@@ -17,6 +17,7 @@
 #include "engines/logical/replay_queue.h"
 #include "libs/command/steps.h"
 #include "store/catalog/store_tables.h"
+#include "store/shared/shmem.h"
 #include "store/shared/tickets.h"
 
 /* What the transactions since the last steps_publish() have queued, including those that aborted. */
@@ -154,6 +155,8 @@ void steps_note_start(uint64 applied)
 	uint32 divergence;
 
 	receipts_from = queue.receipts_from = 1;
+	pg_atomic_write_u64(&logical_board->sequence_reset_slot,
+						Max(applied, pg_atomic_read_u64(&paxos_shared->chosen_slot)));
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		return;
 	divergence = healing_saved_divergence();

@@ -24,6 +24,7 @@
 #include "utils/snapmgr.h"
 
 #include "libs/command/row.h"
+#include "engines/logical/board.h"
 #include "engines/logical/capture/index_check.h"
 #include "engines/logical/capture/send_rows.h"
 #include "engines/logical/pending_index.h"
@@ -220,8 +221,11 @@ static void use_key(Target *target, const List *fields)
 
 static void end_keys(const char *primary_hashes, bool is_restore)
 {
-	/* A restore has no other copy to turn to. */
-	index_keys_end(rows.keys, primary_hashes, is_restore ? WARNING : ERROR);
+	/* A restore or a recovery has no other copy to turn to, and would skip the transaction. */
+	if (rows.keys != NULL && primary_hashes != NULL)
+		index_keys_compare(rows.keys, primary_hashes,
+						   is_restore || pg_atomic_read_u64(&logical_board->recovery_slot) != 0 ? WARNING
+																								: ERROR);
 	rows.keys = NULL;
 	MemoryContextReset(rows.key_memory);
 }
@@ -235,7 +239,7 @@ static const char *begin_keys(Oid id, const char *suffix)
 	MemoryContext context = MemoryContextSwitchTo(rows.key_memory);
 	Relation table = table_open(id, NoLock);
 	const char *settings = suffix[0] == '\n' ? pstrdup(suffix + 1) : NULL;
-	IndexCheck *keys = index_keys_begin(table, settings);
+	IndexCheck *keys = index_keys_begin(table);
 
 	if (settings != NULL)
 		rows.keys = keys;
@@ -461,6 +465,14 @@ static void check_is_small(TupleTableSlot *row)
 		elog(ERROR, "a row of %zu bytes could take long to index", bytes);
 }
 
+/* Inserted rows may get their entries later, but they come last, and all affect the same indexes. */
+static void expect_keys(Target *target, const char *row)
+{
+	target->writer.visit_entry =
+		index_keys_expect(rows.keys, target->table, row) ? index_keys_add_entry : NULL;
+	target->writer.visitor = rows.keys;
+}
+
 static void replay_update(Target *target, const char *payload, uint32 length)
 {
 	OldRow wanted = {.key = payload + 4, .key_length = length >= 4 ? get_u32((const uint8 *) payload) : 0};
@@ -479,6 +491,10 @@ static void replay_update(Target *target, const char *payload, uint32 length)
 		check_is_small(target->writer.old);
 	which = row_writer_update(&target->writer, wanted.key + wanted.key_length);
 	*place = (RowPlace){hash, target->writer.new->tts_tid};
+	expect_keys(target, wanted.key + wanted.key_length);
+	/* The primary takes a value for changed if only its compression has.  Without new entries, we cannot compare this table's keys. */
+	if (target->writer.visit_entry != NULL && !compat_update_all_indexes(which))
+		rows.keys = NULL;
 	row_writer_index_new(&target->writer, which);
 }
 
@@ -518,9 +534,10 @@ void replay_row(enum step_kind kind, const char *payload, uint32 length)
 	else if (kind == STEP_UPDATE)
 		replay_update(target, payload, length);
 	else
+	{
+		expect_keys(target, payload);
 		row_writer_append(&target->writer, payload);
-	if (rows.keys != NULL && kind != STEP_DELETE)
-		index_keys_add_row(rows.keys, target->writer.new);
+	}
 	/* The slots point into memory that is reset after each step. */
 	ExecClearTuple(target->writer.new);
 	ExecClearTuple(target->writer.old);
@@ -567,7 +584,6 @@ void replay_close_tables(void)
 	ListCell *cell;
 
 	replay_leave_table();
-	end_keys(NULL, false);
 	foreach (cell, rows.targets)
 	{
 		Target *target = lfirst(cell);

@@ -75,7 +75,9 @@ typedef struct ReplayWorker
 	bool is_cut_short; /* the last batch has not seen the end of the queue */
 	bool has_no_unlogged_rows;
 	bool has_no_leftover_indexes;
-	bool knows_index;       /* the board says which index is pending */
+	bool knows_index;    /* the board says which index is pending */
+	bool knows_settings; /* the database still has these: */
+	const char *settings;
 	uint64 speculated_slot; /* the last part that this batch has read ahead of its transaction's end, or 0 */
 	int batch_limit;
 	uint64 retry_ms; /* clock_ms() of the next attempt after an error */
@@ -190,6 +192,18 @@ static void publish_position(const ReplayWorker *worker, uint64 slot)
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 }
 
+/* M16: users' functions may read the settings of ALTER DATABASE.  Only a new process can forget one, and it is started at once. */
+static void exit_if_settings_changed(ReplayWorker *worker)
+{
+	const char *settings = replay_default_settings();
+
+	if (worker->settings == NULL)
+		worker->settings = MemoryContextStrdup(TopMemoryContext, settings);
+	if (strcmp(settings, worker->settings) != 0)
+		proc_exit(0);
+	worker->knows_settings = true;
+}
+
 /* Takes the lock that excludes the snapshot loader. */
 static void begin_transaction(ReplayWorker *worker, const char *activity)
 {
@@ -203,11 +217,10 @@ static void begin_transaction(ReplayWorker *worker, const char *activity)
 	loads = pg_atomic_read_u32(&logical_board->loads);
 	if (loads != worker->loads)
 		worker->position = 0;
+	if (loads != worker->loads || !worker->knows_settings)
+		exit_if_settings_changed(worker);
 	if (loads != worker->loads || !worker->knows_index)
-	{
 		index_build_publish();
-		replay_use_database_settings();
-	}
 	worker->knows_index = true;
 	worker->loads = loads;
 }
@@ -312,7 +325,7 @@ static bool replay_batch(ReplayWorker *worker, bool speculates)
 	if (replay.has_ddl)
 	{
 		index_build_publish();
-		replay_use_database_settings();
+		worker->knows_settings = false;
 	}
 	injection_point("replay_uncommitted");
 	worker_end_transaction();
@@ -387,12 +400,12 @@ void replay_whole_queue(uint64 *position, bool skips_errors, void (*before_commi
 		if (worker.position != *position)
 			pause_ms = RETRY_FIRST_MS;
 		*position = worker.position;
-		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED || pause_ms > RESTORE_RETRY_MAX_MS)
+		if ((error->sqlerrcode == ERRCODE_QUERY_CANCELED && replay_error_is_transient(error)) ||
+			pause_ms > RESTORE_RETRY_MAX_MS)
 			ReThrowError(error);
 		if (retries_singly(&worker) || replay_adapt_to(error) || dead_rows_begin_skipping())
 			continue;
-		if (skips_errors && worker.attempted_slot != 0 &&
-			table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES)
+		if (skips_errors && worker.attempted_slot != 0 && !replay_error_is_transient(error))
 			skip_archived(&worker, error->message);
 		else
 			pg_usleep(pause_ms * 1000);
@@ -457,7 +470,7 @@ static void activate(ReplayWorker *worker, uint64 term)
 {
 	Assert(term != 0);
 	prepare_tables(worker);
-	worker->has_no_unlogged_rows = worker->has_no_leftover_indexes = false;
+	worker->has_no_unlogged_rows = worker->has_no_leftover_indexes = worker->knows_settings = false;
 	pg_atomic_write_u32(&logical_board->needs_cleanup, CLEANUP_ALL);
 	if (term_activate(term))
 		(void) pg_atomic_fetch_add_u32(&logical_board->analyze_requests, 1);

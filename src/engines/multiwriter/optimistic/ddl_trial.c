@@ -12,6 +12,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -53,7 +54,7 @@ typedef struct Run
 	Size reserved;      /* size of the command without the inputs */
 	bool too_large;     /* the rows do not fit after all */
 	bool has_values;    /* values travel, so apply will not run it as written */
-	const List *hidden; /* catalog rows to delete first, as "<catalog's OID> <TID>" */
+	const List *hidden; /* catalog rows to delete first, as "<catalog's OID> <OID> <TID>" */
 	int n_dependencies; /* that the statement has recorded */
 } Run;
 
@@ -348,7 +349,7 @@ static void check_clock_words(const char *sql)
 static const char *const local_lookups =
 	"WITH schemas AS (SELECT oid FROM pg_namespace WHERE nspname IN ('pg_catalog', $1)), "
 	"types AS (SELECT oid FROM pg_type WHERE typnamespace IN (TABLE schemas)) "
-	"SELECT concat(catalog, ' ', place) FROM (SELECT tableoid, ctid, oid FROM pg_cast "
+	"SELECT concat(catalog, ' ', id, ' ', place) FROM (SELECT tableoid, ctid, oid FROM pg_cast "
 	"WHERE castsource IN (TABLE types) AND casttarget IN (TABLE types) UNION ALL "
 	"SELECT tableoid, ctid, oid FROM pg_operator WHERE oprnamespace IN (TABLE schemas) UNION ALL "
 	"SELECT tableoid, ctid, oid FROM pg_opclass WHERE opcdefault AND opcintype IN (TABLE types) "
@@ -364,6 +365,7 @@ static void run_without_local_objects(Run *run)
 		char *place;
 		Relation catalog = table_open((Oid) strtoul(lfirst(cell), &place, 10), RowExclusiveLock);
 
+		(void) deleteDependencyRecordsFor(RelationGetRelid(catalog), (Oid) strtoul(place, &place, 10), false);
 		CatalogTupleDelete(
 			catalog, (ItemPointer) DatumGetPointer(DirectFunctionCall1(tidin, CStringGetDatum(place + 1))));
 		table_close(catalog, NoLock);
