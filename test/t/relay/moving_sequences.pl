@@ -48,7 +48,7 @@ check('after a crash', @sessions, $failed, $aborted);
 $cluster->start(1);
 transfer(1);
 my $stale = $cluster->wire(3);
-is(ask($stale, "BEGIN; SELECT nextval('blocks'); ROLLBACK; SELECT 1"), 1, 'a session rolls back a number, and stays idle');
+is(ask($stale, "BEGIN; SELECT nextval('blocks'); ROLLBACK"), 101, 'a session rolls back a number, and stays idle');
 $cluster->change('ALTER SEQUENCE blocks RESTART');
 $cluster->kill(1);
 ask($stale, 'SELECT 1');
