@@ -143,7 +143,13 @@ is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
 is($cluster->query($secondary, "SELECT has_sequence_privilege('app', 'queue_id_seq', 'USAGE'), has_any_column_privilege('app', 'queue', 'INSERT'), "
 	  . "attgenerated FROM pg_attribute WHERE attname = 'twice'"),
 	't|t|s', '... which includes an unlogged table that has joined the extension');
-is($cluster->is_restorable('a backup', skips => qr/queue_id_seq/)->query(1, $state), 'f|f|1|2', '... and a restore');
+
+# pg_dump omits a privilege that an extension's script has granted, so the comparison would not see it on the original.
+my $restored = PaxosKV::Primary->restored([ $cluster->back_up ], skips => qr/queue_id_seq/);
+$cluster->query($primary, "SET paxoskv.new_objects = local; DELETE FROM pg_init_privs WHERE objoid = 'shared'::regclass; RESET paxoskv.new_objects");
+is(PaxosKV::Primary::first_difference($restored->contents(1), $cluster->contents($primary)), '', 'a restored backup is the same');
+is($restored->query(1, $state), 'f|f|1|2', "... and has the script's data");
+is($restored->query(1, "SELECT has_table_privilege('public', 'shared', 'SELECT')"), 't', '... and what a script has granted on another table');
 
 # Without the user's trigger, the update's DELETE would cascade to a table that is not sent again.
 $cluster->query($primary, <<'SQL');
