@@ -61,6 +61,13 @@ SQL
 	$cluster->as_app($define =~ s/plus\(\$1, %d\)/abs(\$1)/r);
 	$cluster->as_app(qq{BEGIN; DELETE FROM "it's" WHERE n = -1; REINDEX TABLE "it's"; COMMIT});
 	is($cluster->query($secondary, qq{SELECT count(*) FROM "it's" WHERE shifted(n) = 1}), 1, 'a rebuild follows the rows of its transaction');
+
+	my $inlined = 'CREATE OR REPLACE FUNCTION inlined(int) RETURNS int IMMUTABLE RETURN $1';
+	$cluster->as_app("$inlined + 1; CREATE TABLE cached (n int); CREATE INDEX ON cached (inlined(n)); INSERT INTO cached VALUES (1)");
+	$cluster->as_app("$inlined + 2");
+	$cluster->node($primary)->safe_psql('postgres', 'REINDEX TABLE cached; INSERT INTO cached VALUES (2)');
+	is($cluster->node($secondary)->safe_psql('postgres', 'SET enable_seqscan = off; SELECT count(*) FROM cached WHERE inlined(n) IN (3, 4)'),
+		2, 'replay uses the new body of a function that PostgreSQL inlines');
 };
 
 subtest 'a difference in computed keys' => sub {

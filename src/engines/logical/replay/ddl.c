@@ -23,6 +23,7 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -392,6 +393,28 @@ static Identity become_author(const DdlStep *step)
 	return identity;
 }
 
+static void note_function_changed(Datum changed, int cache_id, uint32 hash)
+{
+	*(bool *) DatumGetPointer(changed) = true;
+}
+
+/*
+ * M50: PostgreSQL caches an index's expressions with their SQL functions inlined, and keeps them when a function is replaced.  New sessions
+ * on the primary use the new body, so this worker must not go on with the old one.
+ */
+static void forget_inlined_functions(void)
+{
+	static bool is_registered = false;
+	static bool has_changed = true;
+
+	if (!is_registered)
+		CacheRegisterSyscacheCallback(PROCOID, note_function_changed, PointerGetDatum(&has_changed));
+	is_registered = true;
+	if (has_changed)
+		RelationCacheInvalidate(false);
+	has_changed = false;
+}
+
 void replay_ddl(const List *fields, bool is_snapshot)
 {
 	TimestampTz transaction_start = GetCurrentTransactionStartTimestamp();
@@ -429,6 +452,7 @@ void replay_ddl(const List *fields, bool is_snapshot)
 	if (step.function_settings != NULL)
 		store_function_settings(effects_function(&step.effects), step.function_settings);
 	CommandCounterIncrement();
+	forget_inlined_functions();
 	/* A restore has no other copy to turn to. */
 	error_context_stack = &callback;
 	digest_check(&step.effects, step.digest, is_snapshot ? WARNING : ERROR);
