@@ -45,7 +45,7 @@ COMMENT ON COLUMN paxoskv.kv.revision IS 'slot of the command that last changed 
 COMMENT ON COLUMN paxoskv.kv.create_revision IS 'slot of the command that created the key';
 COMMENT ON COLUMN paxoskv.kv.written_at IS
 	'time of the last change, by the clock of the writing node; informational only';
-COMMENT ON COLUMN paxoskv.kv.hash IS 'hash of the row, included in the state hash';
+COMMENT ON COLUMN paxoskv.kv.hash IS 'hash of the row, included in the state hash, followed by the key''s expiry if it has a TTL';
 
 -- The row filter of paxoskv.kv and its views.  Views call it as their user, so everybody may; it only tells users their own privileges.
 CREATE FUNCTION paxoskv.may_read_support(internal)
@@ -1771,7 +1771,7 @@ UNION ALL
 SELECT k.partition, pg_catalog.count(*),
 	pg_catalog.sum(pg_catalog.octet_length(k.key) OPERATOR(pg_catalog.+) pg_catalog.octet_length(k.value)), NULL, NULL
 FROM paxoskv.kv AS k
-WHERE k.partition OPERATOR(pg_catalog.<>) ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:leases}'::pg_catalog.text[])
+WHERE k.partition OPERATOR(pg_catalog.<>) ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:history,paxoskv:leases}'::pg_catalog.text[])
 GROUP BY k.partition
 HAVING k.partition OPERATOR(pg_catalog.<>) ALL (SELECT q.partition FROM paxoskv.quotas AS q);
 
@@ -1822,6 +1822,135 @@ REVOKE ALL ON FUNCTION
 FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.may_read(text, text) TO PUBLIC;
 GRANT SELECT ON paxoskv.quotas, paxoskv.usage TO pg_monitor;
+
+-- ---------------------------------------------------------------- keys that expire
+
+CREATE FUNCTION @extschema@.paxos_put(
+	key text, value text, ttl interval, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_put'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_put(
+	key text, value anyelement, ttl interval, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_put_any'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_put_bytea(
+	key text, value bytea, ttl interval, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_put_any'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_insert(
+	key text, value text, ttl interval, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_insert'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_insert(
+	key paxoskv.key_text, any_value anyelement, ttl interval, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_insert_any'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+-- A TTL in second place would make calls with an untyped amount ambiguous.  Here the type of the key leaves all calls without a TTL to the
+-- older function, and its name does the same for PostgREST.
+CREATE FUNCTION @extschema@.paxos_increment(
+	expiring_key paxoskv.key_text, by bigint DEFAULT 1, partition text DEFAULT 'default', request_id text DEFAULT NULL,
+	ttl interval DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_increment'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_ttl(key text, partition text DEFAULT 'default', consistency text DEFAULT NULL)
+RETURNS interval
+AS 'MODULE_PATHNAME', 'paxos_ttl'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_put(text, text, interval, text, text) IS
+	'sets a key that expires after ttl, and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_put(text, anyelement, interval, text, text) IS
+	'sets a key that expires after ttl, and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_put_bytea(text, bytea, interval, text, text) IS
+	'sets a key that expires after ttl, and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_insert(text, text, interval, text, text) IS
+	'sets a key that expires after ttl, unless it exists, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_insert(paxoskv.key_text, anyelement, interval, text, text) IS
+	'sets a key that expires after ttl, unless it exists, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_increment(paxoskv.key_text, bigint, text, text, interval) IS
+	'adds to the integer in a key, gives it this ttl unless it has one, and returns the sum; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_ttl(text, text, text) IS
+	'returns the time until a key expires, or NULL if it does not exist or has no TTL; ignores the transaction''s snapshot';
+
+-- ---------------------------------------------------------------- the history of keys
+
+CREATE FUNCTION @extschema@.paxos_keep_history(
+	prefix text, retention interval, partition text DEFAULT 'default', max_bytes bigint DEFAULT 67108864,
+	request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_keep_history'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_history(
+	key text DEFAULT NULL, prefix text DEFAULT NULL, start_key text DEFAULT NULL, end_key text DEFAULT NULL,
+	partition text DEFAULT 'default', consistency text DEFAULT NULL,
+	OUT key text, OUT revision bigint, OUT kind text, OUT value text, OUT changed_at timestamptz, OUT role text)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_history'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_as_of(
+	revision bigint, key text DEFAULT NULL, prefix text DEFAULT NULL, start_key text DEFAULT NULL, end_key text DEFAULT NULL,
+	partition text DEFAULT 'default', consistency text DEFAULT NULL)
+RETURNS SETOF paxoskv.key_value
+AS 'MODULE_PATHNAME', 'paxos_as_of'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+-- src/store/catalog/history_rows.h describes the keys.
+CREATE VIEW paxoskv.histories WITH (security_barrier) AS
+SELECT pg_catalog.convert_from(pg_catalog.substr(n.bytes, 1, n.length), 'UTF8') AS partition,
+	pg_catalog.convert_from(pg_catalog.substr(n.bytes, n.length OPERATOR(pg_catalog.+) 2), 'UTF8') AS prefix,
+	pg_catalog.justify_hours(pg_catalog.split_part(k.value, ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval)
+		AS retention,
+	pg_catalog.split_part(k.value, ' ', 2)::pg_catalog.int8 AS max_bytes,
+	f.value::pg_catalog.int8 AS oldest_revision
+FROM paxoskv.kv AS k
+	JOIN paxoskv.kv AS f ON f.partition OPERATOR(pg_catalog.=) 'paxoskv:history'::pg_catalog.text
+		AND f.key OPERATOR(pg_catalog.=) pg_catalog.concat('floor/', pg_catalog.substr(k.key, 16)),
+	LATERAL (SELECT pg_catalog.split_part(k.key, '/', 3)::pg_catalog.int4,
+		pg_catalog.convert_to(pg_catalog.regexp_replace(k.key, '^policy/history/[0-9]+/', ''), 'UTF8')) AS n (length, bytes)
+WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
+	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/history/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/history0'::pg_catalog.text
+OFFSET 0;
+
+COMMENT ON FUNCTION @extschema@.paxos_keep_history(text, interval, text, bigint, text) IS
+	'keeps the earlier versions of the keys with a prefix, or removes them if retention is NULL; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_history(text, text, text, text, text, text) IS
+	'returns the versions of a key, a prefix or a range, ordered by key and revision; ignores the transaction''s snapshot';
+COMMENT ON FUNCTION @extschema@.paxos_as_of(bigint, text, text, text, text, text, text) IS
+	'returns the rows of a key, a prefix or a range as they were at a revision; ignores the transaction''s snapshot';
+COMMENT ON VIEW paxoskv.histories IS 'prefixes whose keys keep their earlier versions';
+COMMENT ON COLUMN paxoskv.histories.partition IS 'partition of the keys';
+COMMENT ON COLUMN paxoskv.histories.prefix IS 'prefix of the keys; empty for the whole partition';
+COMMENT ON COLUMN paxoskv.histories.retention IS 'how long a version is kept after it was replaced';
+COMMENT ON COLUMN paxoskv.histories.max_bytes IS 'size beyond which the oldest versions are deleted sooner';
+COMMENT ON COLUMN paxoskv.histories.oldest_revision IS 'oldest revision that paxos_as_of() can read in this shard';
+
+REVOKE ALL ON paxoskv.histories FROM PUBLIC;
+REVOKE ALL ON FUNCTION
+	@extschema@.paxos_put(text, text, interval, text, text),
+	@extschema@.paxos_put(text, anyelement, interval, text, text),
+	@extschema@.paxos_put_bytea(text, bytea, interval, text, text),
+	@extschema@.paxos_insert(text, text, interval, text, text),
+	@extschema@.paxos_insert(paxoskv.key_text, anyelement, interval, text, text),
+	@extschema@.paxos_increment(paxoskv.key_text, bigint, text, text, interval),
+	@extschema@.paxos_ttl(text, text, text),
+	@extschema@.paxos_keep_history(text, interval, text, bigint, text),
+	@extschema@.paxos_history(text, text, text, text, text, text),
+	@extschema@.paxos_as_of(bigint, text, text, text, text, text, text)
+FROM PUBLIC;
 
 -- ---------------------------------------------------------------- shards
 
@@ -1987,7 +2116,7 @@ COMMENT ON COLUMN paxoskv.stat_shard.detail IS 'the error that the shard''s work
 CREATE VIEW paxoskv.owned_keys WITH (security_barrier) AS
 SELECT kv.partition, kv.key, kv.value, kv.revision, kv.create_revision, kv.written_at
 FROM paxoskv.kv
-WHERE kv.partition OPERATOR(pg_catalog.<>) ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:leases}'::pg_catalog.text[])
+WHERE kv.partition OPERATOR(pg_catalog.<>) ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:history,paxoskv:leases}'::pg_catalog.text[])
 	AND paxoskv.owns(kv.partition, kv.key) AND paxoskv.may_read(kv.partition, kv.key);
 
 -- It runs with the caller's privileges, and makes ordinary local objects.  Servers are altered rather than replaced, so that their
@@ -2083,7 +2212,7 @@ BEGIN
 	FOR wanted IN SELECT * FROM (VALUES
 		('paxoskv_reader', 'paxoskv: reads and watches keys', '{}'::pg_catalog.name[],
 			'{paxos_get, paxos_get_bytea, paxos_get_row, paxos_get_many, paxos_range, paxos_prefix, paxos_sync, paxos_wait,
-				paxos_watch}'::pg_catalog.name[]),
+				paxos_watch, paxos_ttl, paxos_history, paxos_as_of}'::pg_catalog.name[]),
 		('paxoskv_writer', 'paxoskv: reads and writes keys, and uses leases', '{paxoskv_reader}',
 			'{paxos_put, paxos_put_bytea, paxos_batch, paxos_batch_json, paxos_insert, paxos_update, paxos_cas, paxos_cas_revision,
 				paxos_txn, paxos_delete, paxos_delete_prefix, paxos_delete_range, paxos_outcome, paxos_execute, paxos_lease,
@@ -2098,7 +2227,7 @@ BEGIN
 				paxos_clear_all, paxos_log, paxos_trim, paxos_verify, paxos_resync, paxos_stat_reset, paxos_add_node,
 				paxos_remove_node, paxos_replace_node, paxos_move_node, paxos_set_nodes, paxos_alter_node,
 				paxos_set_write_quorum, paxos_transfer_leader, paxos_transfer_primary, paxos_remove_shard, paxos_split,
-				paxos_move_range, paxos_rebalance}'),
+				paxos_move_range, paxos_rebalance, paxos_keep_history}'),
 		('paxoskv_shard', 'paxoskv: serves the other shards, and can use all keys', '{}', '{shard_call}')
 		) AS roles (name, comment, parents, functions)
 	LOOP
@@ -2139,7 +2268,7 @@ GRANT USAGE ON SCHEMA paxoskv TO paxoskv_reader, paxoskv_locker, paxoskv_backup,
 GRANT SELECT ON paxoskv.data, paxoskv.kv, paxoskv.owned_keys TO paxoskv_reader;
 GRANT SELECT ON paxoskv.leases, paxoskv.locks TO paxoskv_writer, paxoskv_locker;
 GRANT SELECT ON paxoskv.archives TO paxoskv_backup;
-GRANT SELECT ON paxoskv.grants, paxoskv.restrictions TO paxoskv_admin;
+GRANT SELECT ON paxoskv.grants, paxoskv.restrictions, paxoskv.histories TO paxoskv_admin;
 GRANT EXECUTE ON FUNCTION paxoskv.lease_of(text, text) TO paxoskv_writer;
 GRANT EXECUTE ON FUNCTION paxoskv.read_grants() TO paxoskv_admin;
 

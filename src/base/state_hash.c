@@ -89,10 +89,11 @@ struct state_hash state_hash_row(const struct hashed_row *row)
 	absorb(&state, row->partition_length | (uint64_t) row->key_length << 32,
 		   row->value_length | (uint64_t) row->value_kind << 32);
 	absorb(&state, row->revision, row->create_revision);
-	absorb(&state, (uint64_t) row->written_at_us, 0);
+	absorb(&state, (uint64_t) row->written_at_us, row->expiry_length);
 	absorb_bytes(&state, row->partition, row->partition_length);
 	absorb_bytes(&state, row->key, row->key_length);
 	absorb_bytes(&state, row->value, row->value_length);
+	absorb_bytes(&state, row->expiry, row->expiry_length);
 	return finish(state);
 }
 

@@ -29,6 +29,8 @@ struct hashed_row
 	uint64_t revision;
 	uint64_t create_revision;
 	int64_t written_at_us; /* since 1970 */
+	const char *expiry;    /* encoded; a row without one has the hash that it had before keys could expire */
+	uint32_t expiry_length;
 };
 
 struct state_hash state_hash_row(const struct hashed_row *row);

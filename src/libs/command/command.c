@@ -19,13 +19,37 @@
 #define OPERATION_FIXED_BYTES 18
 /* A command's fixed part: length of the request id, number of operations. */
 #define COMMAND_FIXED_BYTES 3
+#define TTL_BYTES 8
+#define VALUE_KIND_HAS_TTL 128u
+#define TTL_IS_KEPT (UINT64_C(1) << 63)
 
 /* ---------------------------------------------------------------- making a command */
 
 static uint64_t operation_bytes(const struct operation *operation)
 {
 	return (uint64_t) OPERATION_FIXED_BYTES + operation->partition_length + operation->key_length +
-		   operation->value_length + operation->operand_length;
+		   operation->value_length + operation->operand_length +
+		   (operation_has_ttl(operation) ? TTL_BYTES : 0);
+}
+
+uint32_t operation_version(const struct operation *operation, const char **feature)
+{
+	bool compares = operation_is_of_keys(operation) && operation->precondition >= PRECONDITION_VALUE;
+
+	if (operation_has_ttl(operation) ||
+		(operation->kind == OPERATION_IMPORT && operation->operand_length > SHARD_IMPORT_BYTES))
+		*feature = "keys with a TTL";
+	else if (operation->precondition == PRECONDITION_DECIMAL ||
+			 (compares && operation->operand[0] > COMPARE_GREATER))
+		*feature = "numeric comparisons, <= and >=";
+	else if (is_own_key_with_prefix(operation, POLICY_HISTORY))
+		*feature = "the history of keys";
+	else
+	{
+		*feature = operation_type(operation)->name;
+		return operation_type(operation)->version;
+	}
+	return 6;
 }
 
 size_t command_size(uint32_t request_id_length, const struct operation *operations, uint32_t n_operations)
@@ -40,7 +64,7 @@ size_t command_size(uint32_t request_id_length, const struct operation *operatio
 	{
 		const struct operation *operation = &operations[i];
 
-		if ((uint64_t) operation->partition_length + operation->key_length > COMMAND_KEY_BYTES_MAX)
+		if (operation_name_is_too_long(operation))
 			return 0;
 		/* At most 2^16 operations of less than 2^34 bytes each: this can't overflow. */
 		size += OPERATION_LENGTH_BYTES + operation_bytes(operation);
@@ -59,7 +83,7 @@ static uint8_t *put_operation(uint8_t *at, const struct operation *operation)
 {
 	put_u32(at, (uint32_t) operation_bytes(operation));
 	at[4] = operation->kind;
-	at[5] = operation->value_kind;
+	at[5] = operation->value_kind | (operation_has_ttl(operation) ? VALUE_KIND_HAS_TTL : 0);
 	at[6] = operation->precondition;
 	at[7] = operation->branch;
 	put_u16(at + 8, operation->partition_length);
@@ -70,7 +94,11 @@ static uint8_t *put_operation(uint8_t *at, const struct operation *operation)
 	at = put_bytes(at, operation->partition, operation->partition_length);
 	at = put_bytes(at, operation->key, operation->key_length);
 	at = put_bytes(at, operation->value, operation->value_length);
-	return put_bytes(at, operation->operand, operation->operand_length);
+	at = put_bytes(at, operation->operand, operation->operand_length);
+	if (!operation_has_ttl(operation))
+		return at;
+	put_u64(at, operation->ttl_ms | (operation->keeps_ttl ? TTL_IS_KEPT : 0));
+	return at + TTL_BYTES;
 }
 
 void command_encode(uint8_t *bytes, uint32_t node_id, uint64_t stamp, int64_t origin_time_us,
@@ -246,19 +274,22 @@ static enum decode_result precondition_check(const struct operation *operation, 
 {
 	bool compares = operation->precondition >= PRECONDITION_VALUE;
 
-	if (operation->precondition > PRECONDITION_CREATE_REVISION)
+	if (operation->precondition > PRECONDITION_DECIMAL)
 		return decode_unknown(what,
 							  "the command has a precondition that this version of paxoskv does not support");
 	if (compares && operation->operand_length == 0)
 		return decode_malformed(what, "a precondition has nothing to compare with");
 	if (compares && ((uint8_t) operation->operand[0] < COMPARE_EQUAL ||
-					 (uint8_t) operation->operand[0] > COMPARE_GREATER))
+					 (uint8_t) operation->operand[0] > COMPARE_AT_LEAST))
 		return decode_unknown(what,
 							  "the command has a comparison that this version of paxoskv does not support");
-	if (operation->precondition > PRECONDITION_VALUE &&
+	if (compares && !operation_compares_value(operation) &&
 		operation->operand_length != PRECONDITION_NUMBER_BYTES)
 		return decode_malformed(what, "a precondition's number has the wrong length");
-	if (!compares && operation->operand_length != 0)
+	if (operation->kind == OPERATION_EXPIRE &&
+		(operation->precondition != PRECONDITION_NONE || operation->operand_length != EXPIRE_OPERAND_BYTES))
+		return decode_malformed(what, "an expiry lacks required fields");
+	if (!compares && operation->operand_length != 0 && operation->kind != OPERATION_EXPIRE)
 		return decode_malformed(what, "an operation has an operand but nothing to compare it with");
 	if (operation->precondition != PRECONDITION_NONE && operation->branch != BRANCH_ALWAYS)
 		return decode_malformed(what, "an operation of a branch has a precondition");
@@ -272,6 +303,9 @@ static enum decode_result precondition_check(const struct operation *operation, 
 /* Whether an operation means something that apply can do. */
 static enum decode_result operation_check(const struct operation *operation, const char **what)
 {
+	if (operation_has_ttl(operation) &&
+		(!operation_type(operation)->stores || operation->ttl_ms > TTL_MS_MAX))
+		return decode_malformed(what, "an operation has an invalid TTL");
 	if (operation->kind == OPERATION_STEPS)
 		return steps_check(operation, what);
 	if (operation_is_of_shards(operation))
@@ -289,7 +323,7 @@ static enum decode_result operation_check(const struct operation *operation, con
 	if (operation->branch > BRANCH_ELSE)
 		return decode_unknown(what, "the command has a branch that this version of paxoskv does not support");
 
-	if ((uint32_t) operation->partition_length + operation->key_length > COMMAND_KEY_BYTES_MAX)
+	if (operation_name_is_too_long(operation))
 		return decode_malformed(what, "an operation's partition and key are too long");
 	if (operation_type(operation)->stores && operation->value_kind != VALUE_TEXT)
 		return decode_malformed(what, "a put has no value");
@@ -310,6 +344,7 @@ static bool get_operation(const struct command_reader *reader, struct operation 
 {
 	const uint8_t *at = reader->next;
 	size_t left = (size_t) (reader->end - at);
+	uint64_t ttl = 0;
 
 	if (left < OPERATION_LENGTH_BYTES + OPERATION_FIXED_BYTES)
 		return false;
@@ -317,13 +352,18 @@ static bool get_operation(const struct command_reader *reader, struct operation 
 	if (*length > left - OPERATION_LENGTH_BYTES)
 		return false;
 	operation->kind = at[4];
-	operation->value_kind = at[5];
+	operation->value_kind = at[5] & ~VALUE_KIND_HAS_TTL;
 	operation->precondition = at[6];
 	operation->branch = at[7];
 	operation->partition_length = get_u16(at + 8);
 	operation->key_length = get_u32(at + 10);
 	operation->value_length = get_u32(at + 14);
 	operation->operand_length = get_u32(at + 18);
+	if ((at[5] & VALUE_KIND_HAS_TTL) != 0 &&
+		(*length < TTL_BYTES || (ttl = get_u64(at + OPERATION_LENGTH_BYTES + *length - TTL_BYTES)) == 0))
+		return false;
+	operation->ttl_ms = ttl & ~TTL_IS_KEPT;
+	operation->keeps_ttl = (ttl & TTL_IS_KEPT) != 0;
 	if (operation_bytes(operation) != *length)
 		return false;
 	operation->partition = (const char *) at + OPERATION_LENGTH_BYTES + OPERATION_FIXED_BYTES;

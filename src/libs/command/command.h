@@ -8,12 +8,13 @@
  *	 2	number of operations (>= 1), each:
  *		 4	length of what follows of this operation
  *		 1	kind (enum operation_kind)
- *		 1	value kind (enum operation_value_kind)
+ *		 1	value kind (enum operation_value_kind), plus 128 if the operation has a TTL
  *		 1	precondition kind (enum operation_precondition)
  *		 1	branch (enum operation_branch)
  *		 2	length of the partition	  4  length of the key	  4  length of the value
  *		 4	length of the precondition's operand
  *		 partition, key, value, operand
+ *		 8	only with a TTL (cluster version 6): its milliseconds, plus 2^63 if a running TTL is kept
  *
  * Commands on replicated tables (section W of docs/internals/protocol.md) have the header's feature ENTRY_FEATURE_TABLES.  There the
  * partition is the table's name, and rows and keys are bytes as row.h has them.  Commands of table format 2 (W22) also have
@@ -60,6 +61,9 @@ struct command_reader
 /* DECODE_OK and a reader at the first operation; also checks version, kind (COMMAND) and features. */
 enum decode_result command_open(struct command_reader *reader, const struct paxos_entry *entry);
 enum decode_result command_next(struct command_reader *reader, struct operation *operation);
+
+/* X7: returns the cluster version that the operation needs, or 0, and sets *feature to what needs it. */
+uint32_t operation_version(const struct operation *operation, const char **feature);
 
 /* T4: checks a whole entry of any kind, as apply would; *what says in words what is wrong or unknown. */
 enum decode_result entry_check(const struct paxos_entry *entry, const char **what);

@@ -12,6 +12,14 @@
 
 #include "libs/command/command.h"
 
+/* K12: all zero if the key does not expire.  A TTL that is not committed yet has no revision or time. */
+struct key_expiry
+{
+	uint64_t ttl_ms;
+	uint64_t since; /* the revision from which it is counted */
+	int64_t at_us;  /* when it ends by the writer's clock, since 1970; this is only shown to clients */
+};
+
 /* A key at one moment.  A missing key's revisions count as 0, and a write that is not committed yet has no revision or time. */
 struct key_state
 {
@@ -21,17 +29,27 @@ struct key_state
 	const char *value;
 	uint32_t value_length;
 	int64_t written_at_us; /* since 1970 */
+	struct key_expiry expiry;
 };
+
+/* A value of this length or more is not a number. */
+#define NUMBER_BYTES_LIMIT 65
+
+/* Removes the white space around a number. */
+void trim_number(const char **text, uint32_t *length);
 
 /*
  * Whether the operation's precondition holds for its row; one without a precondition always does.  Values are
- * compared bytewise; an absent key has no value, so no comparison with it holds, "not equal" neither.
+ * compared bytewise or as decimal numbers.  No comparison holds for an absent key, not even "not equal", and no numeric one for a
+ * value that is not a number.
  */
 bool condition_holds(const struct operation *operation, const struct key_state *row);
 
 /* The precondition has the same result if the key's value is cut off after this many bytes. */
 static inline uint32_t condition_value_bytes(const struct operation *operation)
 {
+	if (operation->precondition == PRECONDITION_DECIMAL)
+		return NUMBER_BYTES_LIMIT;
 	/* The operand is one byte longer than the text in it, which is enough to tell a longer value from an equal one. */
 	return operation->precondition == PRECONDITION_VALUE ? operation->operand_length : 0;
 }

@@ -11,11 +11,6 @@
 
 /* ---------------------------------------------------------------- increments */
 
-static bool is_space(char c)
-{
-	return c == ' ' || (c >= '\t' && c <= '\r');
-}
-
 /*
  * Accepts decimal digits with an optional sign and surrounding white space.  Every node must agree, so this can use neither the C
  * library, which follows the locale, nor PostgreSQL's parser, which accepts more from version 16 on.
@@ -28,10 +23,7 @@ static enum operation_failure parse_integer(const char *text, uint32_t length, i
 
 	if (length >= COMPUTED_INPUT_BYTES)
 		return FAILURE_NOT_INTEGER;
-	while (length > 0 && is_space(text[length - 1]))
-		length--;
-	while (at < length && is_space(text[at]))
-		at++;
+	trim_number(&text, &length);
 	if (at < length && (text[at] == '-' || text[at] == '+'))
 		sign = text[at++] == '-' ? -1 : 1;
 	if (at == length)
@@ -61,14 +53,28 @@ static enum operation_failure add(const struct operation *operation, const struc
 
 /* ---------------------------------------------------------------- operations */
 
-static void store(struct key_state *state, struct write_context write, const char *value, uint32_t length)
+static struct key_expiry expiry_after(const struct operation *operation, struct write_context write,
+									  const struct key_state *state)
+{
+	if (state->exists && state->expiry.ttl_ms != 0 &&
+		(operation->keeps_ttl || operation_type(operation)->computes))
+		return state->expiry;
+	if (operation->ttl_ms == 0 || write.revision == 0)
+		return (struct key_expiry){.ttl_ms = operation->ttl_ms};
+	return (struct key_expiry){operation->ttl_ms, write.revision,
+							   (int64_t) ((uint64_t) write.written_at_us + operation->ttl_ms * 1000)};
+}
+
+static void store(const struct operation *operation, struct write_context write, struct key_state *state,
+				  const char *value, uint32_t length)
 {
 	*state = (struct key_state){.exists = true,
 								.revision = write.revision,
 								.create_revision = state->exists ? state->create_revision : write.revision,
 								.value = value,
 								.value_length = length,
-								.written_at_us = write.written_at_us};
+								.written_at_us = write.written_at_us,
+								.expiry = expiry_after(operation, write, state)};
 }
 
 static enum operation_failure increment(const struct operation *operation, struct write_context write,
@@ -82,7 +88,7 @@ static enum operation_failure increment(const struct operation *operation, struc
 	if (failure != FAILURE_NONE)
 		return failure;
 	length = (uint32_t) snprintf(text, sizeof(text), "%" PRId64, sum);
-	store(state, write, memcpy(write.buffer, text, length), length);
+	store(operation, write, state, memcpy(write.buffer, text, length), length);
 	return FAILURE_NONE;
 }
 
@@ -97,11 +103,17 @@ enum operation_failure evaluate(const struct operation *operation, struct write_
 		case OPERATION_GET:
 			break;
 		case OPERATION_PUT:
-			store(state, write, operation->value, operation->value_length);
+			store(operation, write, state, operation->value, operation->value_length);
 			break;
 		case OPERATION_DELETE:
 			result->count = state->exists;
 			*state = (struct key_state){0};
+			break;
+		case OPERATION_EXPIRE:
+			result->count = state->exists && state->expiry.ttl_ms != 0 &&
+							state->expiry.since == get_u64((const uint8_t *) operation->operand);
+			if (result->count > 0)
+				*state = (struct key_state){0};
 			break;
 		case OPERATION_INCREMENT:
 			failure = increment(operation, write, state);
@@ -122,6 +134,23 @@ uint64_t evaluate_stored_bytes(const struct operation *operation)
 		return 0;
 	return (uint64_t) operation->key_length +
 		   (type->computes ? COMPUTED_VALUE_BYTES : operation->value_length);
+}
+
+uint32_t expiry_encode(uint8_t bytes[EXPIRY_BYTES], struct key_expiry expiry)
+{
+	if (expiry.ttl_ms == 0)
+		return 0;
+	put_u64(bytes, expiry.ttl_ms);
+	put_u64(bytes + 8, expiry.since);
+	put_u64(bytes + 16, (uint64_t) expiry.at_us);
+	return EXPIRY_BYTES;
+}
+
+struct key_expiry expiry_decode(const uint8_t *bytes, uint32_t length)
+{
+	if (length != EXPIRY_BYTES)
+		return (struct key_expiry){0};
+	return (struct key_expiry){get_u64(bytes), get_u64(bytes + 8), (int64_t) get_u64(bytes + 16)};
 }
 
 /* ---------------------------------------------------------------- results */

@@ -19,7 +19,7 @@ enum operation_failure
 };
 
 /* An operation that computes a value rejects any old value of this length or more, so it needs only that many bytes of it. */
-#define COMPUTED_INPUT_BYTES 65
+#define COMPUTED_INPUT_BYTES NUMBER_BYTES_LIMIT
 /* The longest value that it can store. */
 #define COMPUTED_VALUE_BYTES 20
 
@@ -44,6 +44,13 @@ struct operation_result
  */
 enum operation_failure evaluate(const struct operation *operation, struct write_context write,
 								struct key_state *state, struct operation_result *result);
+
+/* An expiry is stored as, little-endian: 8 TTL in milliseconds, 8 the revision from which it counts, 8 the time shown to clients. */
+#define EXPIRY_BYTES 24
+
+/* Returns the length, which is 0 if the key does not expire. */
+uint32_t expiry_encode(uint8_t bytes[EXPIRY_BYTES], struct key_expiry expiry);
+struct key_expiry expiry_decode(const uint8_t *bytes, uint32_t length);
 
 /* The most that the operation's key and its value can take up afterwards, or 0 if the operation stores nothing. */
 uint64_t evaluate_stored_bytes(const struct operation *operation);

@@ -101,10 +101,9 @@ static uint64_t age_ms(const struct lease_clock *clock, const struct lease_life 
 	return life->credit_ms + clock->time_ms - since;
 }
 
-/* A thousandth more, as clocks do not run alike. */
 bool lease_has_run_out(const struct lease_clock *clock, const struct lease_life *life, uint64_t ttl_ms)
 {
-	return age_ms(clock, life) > ttl_ms + ttl_ms / 1000;
+	return age_ms(clock, life) > lease_lifetime_ms(ttl_ms);
 }
 
 /* ---------------------------------------------------------------- the cluster's clock */
@@ -145,6 +144,20 @@ uint32_t lease_find_mark(const struct lease_mark *marks, uint32_t n, uint64_t re
 			n = middle;
 	}
 	return low;
+}
+
+uint64_t lease_age_by_marks(const struct lease_mark *marks, uint32_t n, uint64_t revision, uint64_t now_ms)
+{
+	uint32_t i = lease_find_mark(marks, n, revision);
+
+	return i < n && marks[i].time_ms < now_ms ? now_ms - marks[i].time_ms : 0;
+}
+
+bool lease_mark_can_go(const struct lease_mark *marks, uint32_t n, uint32_t i, uint64_t kept_ms,
+					   uint64_t now_ms)
+{
+	return i > 0 && i + 1 < n && marks[i + 1].time_ms <= now_ms &&
+		   marks[i + 1].time_ms - kept_ms <= (now_ms - marks[i + 1].time_ms) / 1000;
 }
 
 void lease_credit(const struct lease_clock *clock, struct lease_life *life, const struct lease_mark *marks,

@@ -8,7 +8,7 @@
  *   lock/<length>/<name>/<lease>   its terms; the row is its place in the queue for that lock, written with the lease
  *   key/<lease>/<hash>             <length of partition>:<partition><key>: a key that goes with the lease
  *   node/<id>                      <a clock of that node, ms>: the connections of that node are alive
- *   clock                          <ms>: the cluster's clock, while there are long leases
+ *   clock                          <ms>: the cluster's clock, while there are long leases or keys with a TTL
  *   mark/<revision>                <ms>: all through that revision was written when the clock showed that
  *   begun                          unused; releases up to 0.5.0 write it with the first lease
  *
@@ -96,6 +96,12 @@ void lease_turn(struct lease_clock *clock, uint64_t now_ms, bool able);
 /* The last sign of life has that revision; it was read before this turn began. */
 void lease_see(const struct lease_clock *clock, struct lease_life *life, uint64_t revision);
 
+/* The age that a lease or a key must exceed.  It is a thousandth above the TTL, because clocks differ in speed. */
+static inline uint64_t lease_lifetime_ms(uint64_t ttl_ms)
+{
+	return ttl_ms + ttl_ms / 1000;
+}
+
 /* Whether it has run out, if no sign of life has come since that revision. */
 bool lease_has_run_out(const struct lease_clock *clock, const struct lease_life *life, uint64_t ttl_ms);
 
@@ -125,6 +131,13 @@ void lease_ticked(struct lease_clock *clock, uint64_t revision);
 
 /* The first of these marks, which rise, that covers the revision; n: none does. */
 uint32_t lease_find_mark(const struct lease_mark *marks, uint32_t n, uint64_t revision);
+
+/* How long ago the revision was written at least, if the marks' clock shows now_ms. */
+uint64_t lease_age_by_marks(const struct lease_mark *marks, uint32_t n, uint64_t revision, uint64_t now_ms);
+
+/* K12: whether the ages would lose at most a thousandth without mark i, if the last mark that is kept before it has the time kept_ms. */
+bool lease_mark_can_go(const struct lease_mark *marks, uint32_t n, uint32_t i, uint64_t kept_ms,
+					   uint64_t now_ms);
 
 /* After a tick that wrote time_ms: what earlier leaders have counted counts here, too. */
 void lease_credit(const struct lease_clock *clock, struct lease_life *life, const struct lease_mark *marks,

@@ -22,6 +22,7 @@ enum operation_kind
 	OPERATION_DELETE_RANGE = 7,  /* key: the inclusive start; value: the exclusive end, or none */
 	OPERATION_DELETE_PREFIX = 8, /* key: the prefix */
 	OPERATION_INCREMENT = 9,     /* value: the decimal number to add */
+	OPERATION_EXPIRE = 10, /* operand: 8 the revision from which the TTL that has run out was counted (K12) */
 	/* of replicated tables */
 	OPERATION_ROW_INSERT = 11, /* value: the row; no key */
 	OPERATION_ROW_UPDATE = 12, /* key: the old row's; value: the new row */
@@ -65,6 +66,7 @@ enum operation_precondition
 	PRECONDITION_VALUE = 3,           /* operand: 1 comparison, then the bytes compared with */
 	PRECONDITION_REVISION = 4,        /* operand: 1 comparison, 8 number */
 	PRECONDITION_CREATE_REVISION = 5, /* likewise */
+	PRECONDITION_DECIMAL = 6,         /* operand: 1 comparison, then a decimal number as text */
 	/* of replicated tables */
 	PRECONDITION_ROW = 7,        /* operand: 16 bytes, the old row's hash (W4) */
 	PRECONDITION_DEFINITION = 8, /* of a check; operand: 8 slot of the newest definition (W10) */
@@ -76,7 +78,9 @@ enum operation_comparison
 	COMPARE_EQUAL = 1,
 	COMPARE_NOT_EQUAL = 2,
 	COMPARE_LESS = 3,
-	COMPARE_GREATER = 4
+	COMPARE_GREATER = 4,
+	COMPARE_AT_MOST = 5,
+	COMPARE_AT_LEAST = 6
 };
 
 /* A command succeeds if all preconditions of its operations hold before it; they stand in branch 0 only. */
@@ -99,12 +103,15 @@ enum operation_branch
 #define PRECONDITION_BASE_FLAGS_AT 16
 #define BASE_SKIPS_FOREIGN_KEYS 1u /* the origin ran with session_replication_role = replica */
 #define SEQUENCE_NUMBER_BYTES 8
+#define EXPIRE_OPERAND_BYTES 8
 /* Of an OPERATION_STATEMENT. */
 #define STATEMENT_DIGEST_BYTES 16
 
 /* Partition and key together. */
 #define COMMAND_KEY_BYTES_MAX 1024
 #define COMMAND_REQUEST_ID_MAX 255
+/* The longest TTL of a key or a lease is 100 years. */
+#define TTL_MS_MAX (UINT64_C(100) * 366 * 86400000)
 #define COMMAND_OPERATIONS_MAX 65535
 
 /* One operation; its pointers lie in the caller's or the entry's bytes. */
@@ -122,6 +129,9 @@ struct operation
 	const char *key;
 	const char *value;
 	const char *operand;
+	/* Only an operation that stores a value has these.  An increment keeps a running TTL in any case. */
+	uint64_t ttl_ms; /* 0 if the key is not to expire */
+	bool keeps_ttl;  /* ttl_ms only applies if the key has no TTL yet */
 };
 
 /* ---------------------------------------------------------------- the table */
@@ -157,6 +167,7 @@ struct operation_type
 	bool stores;       /* it has a value, and its key exists afterwards */
 	bool computes;     /* the new value depends on the old one, so it can fail */
 	bool answers;      /* its key is the digest of a call, and its value goes into the command's result */
+	bool is_internal;  /* paxos_txn() does not offer it */
 	uint8_t version;   /* X7: the cluster version that it needs, or 0 if every supported peer knows it */
 };
 
@@ -210,6 +221,16 @@ static inline bool operation_only_reads(const struct operation *operation)
 static inline bool operation_can_fail(const struct operation *operation)
 {
 	return operation_type(operation)->computes || operation->kind == OPERATION_FAIL;
+}
+
+static inline bool operation_has_ttl(const struct operation *operation)
+{
+	return operation->ttl_ms != 0 || operation->keeps_ttl;
+}
+
+static inline bool operation_compares_value(const struct operation *operation)
+{
+	return operation->precondition == PRECONDITION_VALUE || operation->precondition == PRECONDITION_DECIMAL;
 }
 
 /* Whether the key gets the operation's own value, whatever it had before. */

@@ -18,10 +18,28 @@ static inline bool is_commits_partition(const char *partition, uint32_t length)
 	return length == sizeof(COMMITS_PARTITION) - 1 && memcmp(partition, COMMITS_PARTITION, length) == 0;
 }
 
+/* The earlier versions of keys; store/catalog/history_rows.h describes the rows.  Their names contain a user's key, escaped. */
+#define HISTORY_PARTITION "paxoskv:history"
+#define HISTORY_NAME_BYTES_MAX (2 * COMMAND_KEY_BYTES_MAX + 64)
+
+static inline bool is_history_partition(const char *partition, uint32_t length)
+{
+	return length == sizeof(HISTORY_PARTITION) - 1 && memcmp(partition, HISTORY_PARTITION, length) == 0;
+}
+
+static inline bool operation_name_is_too_long(const struct operation *operation)
+{
+	uint64_t length = (uint64_t) operation->partition_length + operation->key_length;
+
+	return length > COMMAND_KEY_BYTES_MAX &&
+		   (length > HISTORY_NAME_BYTES_MAX ||
+			!is_history_partition(operation->partition, operation->partition_length));
+}
+
 static inline bool is_internal_partition(const char *partition, uint32_t length)
 {
 	return is_members_partition(partition, length) || is_leases_partition(partition, length) ||
-		   is_commits_partition(partition, length);
+		   is_commits_partition(partition, length) || is_history_partition(partition, length);
 }
 
 #endif /* PAXOSKV_COMMAND_PARTITIONS_H */

@@ -10,6 +10,8 @@
  *	                                 "".  The lengths are in bytes, and role "public" is everyone.
  *	 policy/quota/<partition>        "<keys> <bytes>": the limits, with -1 for none.
  *	 policy/usage/<partition>        "<keys> <bytes>".  Apply maintains it while the partition has a quota.
+ *	 policy/history/<length>/<partition>/<prefix>
+ *	                                 "<retention in ms> <bytes>": the limits of the history of those keys (cluster version 6)
  */
 #ifndef PAXOSKV_COMMAND_POLICY_H
 #define PAXOSKV_COMMAND_POLICY_H
@@ -24,6 +26,7 @@
 #define POLICY_GRANT POLICY_PREFIX "grant/"
 #define POLICY_QUOTA POLICY_PREFIX "quota/"
 #define POLICY_USAGE POLICY_PREFIX "usage/"
+#define POLICY_HISTORY POLICY_PREFIX "history/"
 
 /* For the purpose of privileges, the name of a lock is a key of this partition. */
 #define LOCKS_PARTITION "paxoskv:locks"

@@ -165,8 +165,11 @@ static bool has_fields_of_its_kind(const struct operation *operation)
 		case OPERATION_ANSWER:
 			return is_bytes && operation->key_length == STATEMENT_DIGEST_BYTES;
 		case OPERATION_IMPORT:
-			return is_on_keys && operation->key_length > 0 &&
-				   operation->operand_length == SHARD_IMPORT_BYTES &&
+			return (is_on_keys || (is_history_partition(operation->partition, operation->partition_length) &&
+								   operation->value_kind == VALUE_TEXT)) &&
+				   operation->key_length > 0 &&
+				   (operation->operand_length == SHARD_IMPORT_BYTES ||
+					operation->operand_length == SHARD_IMPORT_BYTES + EXPIRY_BYTES) &&
 				   get_u64(operand) <= SHARD_REVISION_MAX && get_u64(operand + 8) <= SHARD_REVISION_MAX;
 		case OPERATION_REMEMBER:
 			return is_bytes && operation->key_length > 0 && operation->key_length <= COMMAND_REQUEST_ID_MAX;
@@ -185,7 +188,7 @@ static bool has_fields_of_its_kind(const struct operation *operation)
 
 enum decode_result shard_operation_check(const struct operation *operation, const char **what)
 {
-	if ((uint32_t) operation->partition_length + operation->key_length > COMMAND_KEY_BYTES_MAX ||
+	if (operation_name_is_too_long(operation) ||
 		(operation->value_kind == VALUE_NONE && operation->value_length != 0) ||
 		operation->branch > (operation->kind == OPERATION_ANSWER || operation->kind == OPERATION_FAIL
 								 ? BRANCH_ELSE

@@ -8,7 +8,8 @@
  *	 PREPARE    the intent's row; value: an entry with the shard's part of a transaction; operand: the home's name.  Comes last.
  *	 FINISH     the intent's row; operand: 1 the branch to run, or SHARD_ABORTED
  *	 ANSWER     key: the digest of the whole transaction; value: the other shards' results, which go into the details
- *	 IMPORT     partition, key, and the value or none; operand: 8 revision, 8 create revision, 8 written at
+ *	 IMPORT     partition, key, and the value or none; operand: 8 revision, 8 create revision, 8 written at, and the
+ *	            key's expiry if it has one (expiry_encode()).  It also carries the rows of HISTORY_PARTITION.
  *	 PURGE      range.  Deletes up to SHARD_PURGE_KEYS keys, without events.  At that limit, its detail has the last of them.
  *	 RELEASE    range.  Has no effect, but is refused if an intent or a lease names one of its keys.
  *	 REMEMBER   key: a request ID; value: what is remembered of it (remembered_encode())

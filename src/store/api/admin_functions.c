@@ -37,7 +37,8 @@ static const char *const ordinary_functions[] = {
 	"paxos_range", "paxos_prefix", "paxos_sync", "paxos_wait", "paxos_watch", "paxos_put_bytea",
 	"paxos_batch", "paxos_batch_json", "paxos_insert", "paxos_update", "paxos_cas", "paxos_cas_revision",
 	"paxos_increment", "paxos_delete", "paxos_delete_prefix", "paxos_delete_range", "paxos_outcome",
-	"paxos_execute", "owns", "read_definitions", "paxos_shard_addresses",
+	"paxos_ttl", "paxos_history", "paxos_as_of", "paxos_execute", "owns", "read_definitions",
+	"paxos_shard_addresses",
 	/* leases and locks */
 	"paxos_lease", "paxos_lease_put", "paxos_keep_alive", "paxos_keep_alive_many", "paxos_end_lease",
 	"lease_of", "paxos_lock", "paxos_try_lock", "paxos_unlock",
@@ -63,9 +64,9 @@ static const char *const operator_functions[] = {
 	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard", NULL};
 
 /* The install script grants these to paxoskv_admin, along with those above. */
-static const char *const policy_functions[] = {
-	"paxos_grant",     "paxos_revoke",     "paxos_restrict", "paxos_unrestrict",
-	"paxos_set_quota", "paxos_drop_quota", "read_grants",    NULL};
+static const char *const policy_functions[] = {"paxos_grant",        "paxos_revoke",    "paxos_restrict",
+											   "paxos_unrestrict",   "paxos_set_quota", "paxos_drop_quota",
+											   "paxos_keep_history", "read_grants",     NULL};
 
 /* For each of the two schemas, one that 0.3.0 had and one that 0.4.0 added. */
 static const char *const markers[] = {"paxos_define", "paxos_restore_finish", "extension_created",

@@ -3,6 +3,8 @@
  */
 #include "postgres.h"
 
+#include <math.h>
+
 #include "access/genam.h"
 #include "access/stratnum.h"
 #include "access/table.h"
@@ -25,12 +27,14 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "store/api/arguments.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/deferred_writes.h"
 #include "store/client/privileges.h"
+#include "store/features/features.h"
 #include "store/shards/route.h"
 #include "store/shared/settings.h"
 
@@ -121,9 +125,32 @@ TextArgument sql_request_id_argument(FunctionCallInfo fcinfo, int position)
 	return id;
 }
 
+double sql_interval_ms(Datum interval)
+{
+	const Interval *parts = DatumGetIntervalP(interval);
+
+	return ceil((double) parts->time / 1000) +
+		   (parts->day + (double) parts->month * DAYS_PER_MONTH) * (SECS_PER_DAY * 1000.0);
+}
+
+uint64 sql_checked_ttl(double ms)
+{
+	if (!(ms >= 1000 && ms <= (double) TTL_MS_MAX))
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("TTL is out of range"),
+						errdetail("The TTL of a key must be between one second and 100 years."),
+						errhint("Omit the TTL for a key that does not expire.")));
+	return (uint64) ceil(ms);
+}
+
+uint64 sql_ttl_argument(FunctionCallInfo fcinfo, int position)
+{
+	return PG_ARGISNULL(position) ? 0 : sql_checked_ttl(sql_interval_ms(PG_GETARG_DATUM(position)));
+}
+
 ClientResult sql_submit_operations(const struct operation *operations, uint32 n_operations,
 								   TextArgument request_id)
 {
+	require_known_operations(operations, n_operations);
 	if (deferred_writes_is_wanted())
 		shard_check_deferred(&(Command){.operations = operations, .n_operations = n_operations});
 	return client_submit(operations, n_operations, request_id.data, request_id.length);
@@ -192,6 +219,27 @@ void sql_operation_set_value(struct operation *operation, TextArgument value)
 	operation->value_kind = VALUE_TEXT;
 	operation->value = value.data;
 	operation->value_length = value.length;
+}
+
+struct operation sql_put_arguments(FunctionCallInfo fcinfo, ValueArgument value_argument, int value_position,
+								   TextArgument *request_id)
+{
+	struct operation operation = {.kind = OPERATION_PUT};
+	bool has_ttl = PG_NARGS() > value_position + 3;
+	TextArgument key = sql_text_argument(fcinfo, 0, "key");
+	TextArgument value = value_argument(fcinfo, value_position, "value");
+	TextArgument partition = sql_text_argument(fcinfo, PG_NARGS() - 2, "partition");
+
+	*request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
+	sql_operation_set_checked_key(&operation, partition, key);
+	sql_operation_set_value(&operation, value);
+	if (has_ttl)
+		operation.ttl_ms = sql_ttl_argument(fcinfo, value_position + 1);
+	sql_notice_empty_partition(partition, has_ttl ? "key, value, ttl, partition, request_id"
+										  : value_position == 1
+											  ? "key, value, partition, request_id"
+											  : "key, expected, value, partition, request_id");
+	return operation;
 }
 
 void sql_operation_set_range(struct operation *operation, TextArgument partition, TextArgument start,

@@ -36,6 +36,13 @@ extern TextArgument *sql_text_array_argument(FunctionCallInfo fcinfo, int positi
 /* The request id at that position; of length 0 where it is NULL.  22023: empty, too long, a command's name. */
 extern TextArgument sql_request_id_argument(FunctionCallInfo fcinfo, int position);
 
+/* Returns an interval's milliseconds, rounded up.  Its months have 30 days.  The result can be negative or too large for an integer. */
+extern double sql_interval_ms(Datum interval);
+/* Returns the milliseconds of a key's TTL, or raises 22023. */
+extern uint64 sql_checked_ttl(double ms);
+/* The same for an argument, which is 0 if that is NULL. */
+extern uint64 sql_ttl_argument(FunctionCallInfo fcinfo, int position);
+
 /* client_submit() under a request id, or none. */
 extern ClientResult sql_submit_operations(const struct operation *operations, uint32 n_operations,
 										  TextArgument request_id);
@@ -54,6 +61,9 @@ extern void sql_operation_set_value(struct operation *operation, TextArgument va
 /* Sets the partition and the key, after sql_check_key(). */
 extern void sql_operation_set_checked_key(struct operation *operation, TextArgument partition,
 										  TextArgument key);
+/* Returns the put that a call describes.  The key comes first, and the value is followed by an optional TTL, the partition and the request ID. */
+extern struct operation sql_put_arguments(FunctionCallInfo fcinfo, ValueArgument value_argument,
+										  int value_position, TextArgument *request_id);
 /* For a range or prefix delete.  The end is NULL if there is none.  Raises 22023 if that would delete the whole partition. */
 extern void sql_operation_set_range(struct operation *operation, TextArgument partition, TextArgument start,
 									const TextArgument *end);

@@ -19,24 +19,6 @@ PG_FUNCTION_INFO_V1(paxos_cas_any);
 PG_FUNCTION_INFO_V1(paxos_cas_revision);
 PG_FUNCTION_INFO_V1(paxos_cas_revision_any);
 
-/* A put of the key, value, partition and request id, which follow each other from the value on. */
-static struct operation put_of(FunctionCallInfo fcinfo, ValueArgument value_argument, int value_position,
-							   TextArgument *request_id)
-{
-	struct operation operation = {.kind = OPERATION_PUT};
-	TextArgument key = sql_text_argument(fcinfo, 0, "key");
-	TextArgument value = value_argument(fcinfo, value_position, "value");
-	TextArgument partition = sql_text_argument(fcinfo, value_position + 1, "partition");
-
-	*request_id = sql_request_id_argument(fcinfo, value_position + 2);
-	sql_operation_set_checked_key(&operation, partition, key);
-	sql_operation_set_value(&operation, value);
-	sql_notice_empty_partition(partition, value_position == 1
-											  ? "key, value, partition, request_id"
-											  : "key, expected, value, partition, request_id");
-	return operation;
-}
-
 /* A put whose condition has no operand. */
 static Datum put_if(FunctionCallInfo fcinfo, ValueArgument value_argument, const char *function,
 					enum operation_precondition precondition)
@@ -45,7 +27,7 @@ static Datum put_if(FunctionCallInfo fcinfo, ValueArgument value_argument, const
 	struct operation operation;
 
 	client_check_may_write(function);
-	operation = put_of(fcinfo, value_argument, 1, &request_id);
+	operation = sql_put_arguments(fcinfo, value_argument, 1, &request_id);
 	operation.precondition = (uint8) precondition;
 	PG_RETURN_BOOL(sql_submit_operations(&operation, 1, request_id).succeeded);
 }
@@ -77,7 +59,7 @@ static Datum put_if_value(FunctionCallInfo fcinfo, ValueArgument value_argument)
 	struct operation operation;
 
 	client_check_may_write("paxos_cas()");
-	operation = put_of(fcinfo, value_argument, 2, &request_id);
+	operation = sql_put_arguments(fcinfo, value_argument, 2, &request_id);
 	if (PG_ARGISNULL(1))
 		operation.precondition = PRECONDITION_ABSENT;
 	else
@@ -109,7 +91,7 @@ static Datum put_if_revision(FunctionCallInfo fcinfo, ValueArgument value_argume
 	int64 expected;
 
 	client_check_may_write("paxos_cas_revision()");
-	operation = put_of(fcinfo, value_argument, 2, &request_id);
+	operation = sql_put_arguments(fcinfo, value_argument, 2, &request_id);
 	expected = PG_ARGISNULL(1) ? 0 : PG_GETARG_INT64(1);
 	if (expected < 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),

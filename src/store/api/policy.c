@@ -1,5 +1,5 @@
 /*
- * policy.c - the SQL functions that manage privileges on keys and quotas, and the row filter that enforces the privileges.
+ * policy.c - the SQL functions that manage privileges on keys, quotas and histories, and the row filter that enforces the privileges.
  *
  * Each change is one command on the rows that command/policy.h describes.  It takes effect at once, whatever the transaction does.
  */
@@ -16,6 +16,7 @@
 
 #include "store/api/arguments.h"
 #include "store/api/result.h"
+#include "store/catalog/history_rows.h"
 #include "store/catalog/predefined_roles.h"
 #include "store/client/command.h"
 #include "store/client/privileges.h"
@@ -31,12 +32,14 @@ PG_FUNCTION_INFO_V1(paxos_restrict);
 PG_FUNCTION_INFO_V1(paxos_unrestrict);
 PG_FUNCTION_INFO_V1(paxos_set_quota);
 PG_FUNCTION_INFO_V1(paxos_drop_quota);
+PG_FUNCTION_INFO_V1(paxos_keep_history);
 PG_FUNCTION_INFO_V1(paxoskv_read_grants);
 PG_FUNCTION_INFO_V1(paxoskv_may_read);
 PG_FUNCTION_INFO_V1(paxoskv_may_read_support);
 
 #define PRIVILEGES_FEATURE "privileges on keys"
 #define QUOTAS_FEATURE "quotas"
+#define HISTORY_FEATURE "the history of keys"
 #define GRANT_COLUMNS 5
 
 /* ---------------------------------------------------------------- commands */
@@ -54,10 +57,10 @@ static struct operation *add(PolicyChange *change, enum operation_kind kind, con
 	size_t length = strlen(MEMBERS_PARTITION) + strlen(key);
 
 	if (length > COMMAND_KEY_BYTES_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("names are too long for a grant or quota"),
-				 errdetail("Partition, prefix and role together exceed the maximum by %zu bytes.",
-						   length - COMMAND_KEY_BYTES_MAX)));
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+						errmsg("names are too long for a grant, quota or history"),
+						errdetail("Partition, prefix and role together exceed the maximum by %zu bytes.",
+								  length - COMMAND_KEY_BYTES_MAX)));
 	Assert(change->n < lengthof(change->operations));
 	change->operations[change->n] = policy_operation(kind, key, value);
 	return &change->operations[change->n++];
@@ -67,9 +70,10 @@ static struct operation *add(PolicyChange *change, enum operation_kind kind, con
 static void begin_change(PolicyChange *change, const char *function)
 {
 	if (!user_has_role(ADMIN_ROLE))
-		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("permission denied for %s", function),
-						errdetail("Only roles with the privileges of %s can change grants and quotas.",
-								  ADMIN_ROLE)));
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("permission denied for %s", function),
+				 errdetail("Only roles with the privileges of %s can change grants, quotas and histories.",
+						   ADMIN_ROLE)));
 	client_check_may_write(function);
 	change->n = 0;
 	change->quota_partition = NULL;
@@ -81,6 +85,7 @@ static ClientResult submit_change(const PolicyChange *change, FunctionCallInfo f
 {
 	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
 
+	require_known_operations(change->operations, change->n);
 	require_updated_extensions(feature);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	if (shard_active_state() != NULL)
@@ -353,4 +358,66 @@ Datum paxos_drop_quota(PG_FUNCTION_ARGS)
 	(void) add(&change, OPERATION_DELETE, policy_key(POLICY_QUOTA, partition), NULL);
 	(void) add(&change, OPERATION_DELETE, policy_key(POLICY_USAGE, partition), NULL);
 	PG_RETURN_BOOL(submit_change(&change, fcinfo, QUOTAS_FEATURE).rows_removed > 0);
+}
+
+/* ---------------------------------------------------------------- histories */
+
+/* Each history has its own floor and its own limits, which would contradict each other for a key that is in two. */
+static void check_new_history(const char *partition, const char *prefix)
+{
+	List *histories = history_kept(NULL, NULL, CurrentMemoryContext);
+	ListCell *cell;
+
+	foreach (cell, histories)
+	{
+		const KeptHistory *other = lfirst(cell);
+
+		if (strcmp(other->keys.partition, partition) != 0 ||
+			strncmp(other->keys.start, prefix, Min(other->keys.start_length, strlen(prefix))) != 0)
+			continue;
+		if (strcmp(other->keys.start, prefix) == 0)
+			return;
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_DUPLICATE_OBJECT),
+			 errmsg("prefix \"%s\" overlaps prefix \"%s\", which already has a history", prefix,
+					other->keys.start),
+			 errhint("Remove that history first, by calling paxos_keep_history() with a null retention.")));
+	}
+	if (list_length(histories) >= HISTORIES_MAX)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many prefixes have a history"),
+						errdetail("The limit is %d.", HISTORIES_MAX),
+						errhint("Keep one history for a common prefix.")));
+}
+
+Datum paxos_keep_history(PG_FUNCTION_ARGS)
+{
+	const char *prefix = string_argument(fcinfo, 0, "prefix");
+	const char *partition = partition_argument(fcinfo, 2);
+	const char *key = history_name(POLICY_HISTORY, partition, prefix);
+	double retention_ms = PG_ARGISNULL(1) ? 0 : sql_interval_ms(PG_GETARG_DATUM(1));
+	PolicyChange change;
+
+	begin_change(&change, "paxos_keep_history()");
+	if (PG_ARGISNULL(1))
+	{
+		(void) add(&change, OPERATION_DELETE, key, NULL);
+		PG_RETURN_INT64((int64) submit_change(&change, fcinfo, HISTORY_FEATURE).revision);
+	}
+	sql_require_argument(fcinfo, 3, "max_bytes");
+	if (retention_ms < 1000 || retention_ms > (double) TTL_MS_MAX || PG_GETARG_INT64(3) < 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("limit of the history is out of range"),
+				 errdetail("The retention must be between one second and 100 years, and \"max_bytes\" must "
+						   "be positive."),
+				 errhint("Pass a null retention to remove a history.")));
+	if (is_internal_partition(partition, (uint32) strlen(partition)) ||
+		is_locks_partition(partition, (uint32) strlen(partition)))
+		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+						errmsg("partition \"%s\" is reserved for paxoskv", partition)));
+	(void) add(&change, OPERATION_PUT, key,
+			   psprintf(INT64_FORMAT " " INT64_FORMAT, (int64) retention_ms, PG_GETARG_INT64(3)));
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	check_new_history(partition, prefix);
+	PG_RETURN_INT64((int64) submit_change(&change, fcinfo, HISTORY_FEATURE).revision);
 }

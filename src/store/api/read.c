@@ -1,5 +1,5 @@
 /*
- * read.c - the SQL functions that read one key, get, get_bytea and get_row, and those that wait for plain queries' sake, sync and
+ * read.c - the SQL functions that read one key, get, get_bytea, get_row and ttl, and those that wait for plain queries' sake, sync and
  * wait.
  *
  * A read first waits until this node has applied what its level must see (R1 to R3), then looks the key up
@@ -15,6 +15,7 @@
 #include "utils/datum.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 
 #include "store/api/arguments.h"
 #include "store/api/result.h"
@@ -22,14 +23,16 @@
 #include "store/catalog/store_tables.h"
 #include "store/client/privileges.h"
 #include "store/engine/engine.h"
-#include "store/shards/route.h"
+#include "store/shards/functions.h"
 #include "store/shared/absent_cache.h"
+#include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/tid_cache.h"
 
 PG_FUNCTION_INFO_V1(paxos_get);
 PG_FUNCTION_INFO_V1(paxos_get_bytea);
 PG_FUNCTION_INFO_V1(paxos_get_row);
+PG_FUNCTION_INFO_V1(paxos_ttl);
 PG_FUNCTION_INFO_V1(paxos_sync);
 PG_FUNCTION_INFO_V1(paxos_wait);
 
@@ -230,6 +233,72 @@ Datum paxos_get_row(PG_FUNCTION_ARGS)
 		notice_empty_partition(partition);
 	PG_RETURN_NULL();
 }
+
+/* ---------------------------------------------------------------- what is left of a TTL */
+
+typedef struct TtlRead
+{
+	TextArgument partition;
+	TextArgument key;
+	ShardRead wanted;
+	struct key_expiry expiry;
+} TtlRead;
+
+/* The rows that shards send each other have no expiry, so the whole call goes to the owner. */
+static bool read_expiry_here(void *argument)
+{
+	static const AttrNumber columns[] = {KV_HASH};
+	TtlRead *read = argument;
+	Relation table;
+	Datum hash;
+	bool is_null;
+	bool is_here;
+
+	client_wait_for_key(read->wanted.level, read->partition, read->key);
+	table = store_open_table("kv");
+	if ((is_here = shard_push_snapshot(&read->wanted)))
+	{
+		if (find_row(table, read->partition, read->key, columns, lengthof(columns), &hash, &is_null))
+			read->expiry = kv_expiry_of(hash);
+		PopActiveSnapshot();
+	}
+	table_close(table, AccessShareLock);
+	return is_here;
+}
+
+Datum paxos_ttl(PG_FUNCTION_ARGS)
+{
+	TtlRead read = {.key = sql_text_argument(fcinfo, 0, "key"),
+					.partition = sql_text_argument(fcinfo, 1, "partition")};
+	Interval *left = palloc0(sizeof(Interval));
+	NullableDatum forwarded = {.isnull = true};
+	const OwnWrite *write;
+	int64 now_us;
+
+	sql_check_key(read.partition, read.key);
+	client_require_database();
+	read.wanted.level = sql_consistency_argument(fcinfo, 2);
+	read.wanted.span = shard_span_of_key((struct shard_text){read.partition.data, read.partition.length},
+										 (struct shard_text){read.key.data, read.key.length});
+	if ((write = deferred_writes_find(read.partition, read.key)) != NULL)
+	{
+		privileges_check_read(read.partition, read.key);
+		read.expiry = write->state.expiry;
+	}
+	else
+		shard_route_read(fcinfo, &read.wanted.span, read_expiry_here, &read, &forwarded);
+	if (!forwarded.isnull)
+		return forwarded.value;
+	if (read.expiry.ttl_ms == 0)
+		PG_RETURN_NULL();
+	now_us = GetCurrentTimestamp() + UNIX_EPOCH_US;
+	left->time = (int64) read.expiry.ttl_ms * 1000;
+	if (read.expiry.since != 0)
+		left->time = read.expiry.at_us > now_us ? Min(left->time, read.expiry.at_us - now_us) : 0;
+	PG_RETURN_INTERVAL_P(left);
+}
+
+/* ---------------------------------------------------------------- waits */
 
 /* A later plain SELECT must take its snapshot after the call, which REPEATABLE READ and SERIALIZABLE don't. */
 static void check_new_snapshots(const char *function_name)

@@ -60,12 +60,13 @@ typedef enum Member
 	MEMBER_START_KEY,
 	MEMBER_END_KEY,
 	MEMBER_BY,
+	MEMBER_TTL,
 	N_MEMBERS
 } Member;
 
 static const char *const member_names[N_MEMBERS] = {
 	"op",    "key",  "partition", "value",  "revision",  "create_revision", "exists", "compare",
-	"lease", "lock", "token",     "prefix", "start_key", "end_key",         "by"};
+	"lease", "lock", "token",     "prefix", "start_key", "end_key",         "by",     "ttl"};
 
 /* One object of a list; jbvNull in "type" and absent are told apart by "given". */
 typedef struct Element
@@ -127,7 +128,7 @@ static Member member_of(const Element *element, const JsonbValue *name)
 			? "A check has \"key\", \"partition\", one of \"value\", \"revision\", \"create_revision\" and "
 			  "\"exists\", and \"compare\"; or \"lease\"; or \"lock\" and \"token\"."
 			: "An operation has \"op\", \"key\", \"partition\", \"value\", \"lease\", \"prefix\", "
-			  "\"start_key\", \"end_key\" and \"by\".");
+			  "\"start_key\", \"end_key\", \"by\" and \"ttl\".");
 }
 
 static void read_element(Element *element, JsonbValue *json)
@@ -212,8 +213,8 @@ static enum operation_comparison comparison_member(const Element *element)
 	{
 		const char *name;
 		enum operation_comparison comparison;
-	} comparisons[] = {
-		{"=", COMPARE_EQUAL}, {"!=", COMPARE_NOT_EQUAL}, {"<", COMPARE_LESS}, {">", COMPARE_GREATER}};
+	} comparisons[] = {{"=", COMPARE_EQUAL},   {"!=", COMPARE_NOT_EQUAL}, {"<", COMPARE_LESS},
+					   {">", COMPARE_GREATER}, {"<=", COMPARE_AT_MOST},   {">=", COMPARE_AT_LEAST}};
 	TextArgument name;
 
 	if (!element->given[MEMBER_COMPARE])
@@ -223,7 +224,7 @@ static enum operation_comparison comparison_member(const Element *element)
 		if (strlen(comparisons[i].name) == name.length &&
 			memcmp(comparisons[i].name, name.data, name.length) == 0)
 			return comparisons[i].comparison;
-	invalid(path_of(element, "compare"), "It must be \"=\", \"!=\", \"<\" or \">\".");
+	invalid(path_of(element, "compare"), "It must be \"=\", \"!=\", \"<\", \"<=\", \">\" or \">=\".");
 }
 
 /* ---------------------------------------------------------------- elements to operations */
@@ -294,6 +295,13 @@ static void set_precondition(struct operation *operation, const Element *element
 		char *operand = MemoryContextAllocHuge(CurrentMemoryContext, (Size) value.length + 1);
 
 		condition_set_value(operation, comparison_member(element), value.data, value.length, operand);
+		if (element->members[MEMBER_VALUE].type != jbvNumeric ||
+			comparison_member(element) <= COMPARE_NOT_EQUAL)
+			return;
+		if (value.length >= NUMBER_BYTES_LIMIT)
+			invalid(path_of(element, "value"),
+					psprintf("A number can have at most %d characters.", NUMBER_BYTES_LIMIT - 1));
+		operation->precondition = PRECONDITION_DECIMAL;
 	}
 	else
 		condition_set_number(
@@ -326,6 +334,7 @@ static void set_check(struct operation *operation, Element *element)
 	refuse_members(element, MEMBER_OP, MEMBER_OP, "\"op\" is not allowed in a check.");
 	refuse_members(element, MEMBER_PREFIX, MEMBER_END_KEY, "A check tests a single key.");
 	refuse_members(element, MEMBER_BY, MEMBER_BY, "\"by\" is not allowed in a check.");
+	refuse_members(element, MEMBER_TTL, MEMBER_TTL, "\"ttl\" is not allowed in a check.");
 	if (element->given[MEMBER_LEASE] || element->given[MEMBER_LOCK] || element->given[MEMBER_TOKEN])
 	{
 		set_lease_check(operation, element);
@@ -358,7 +367,7 @@ static uint8 op_member(const Element *element)
 	{
 		const struct operation_type *type = operation_type(&candidate);
 
-		if (type->family == FAMILY_KEYS && !type->is_condition && !operation_is_clear(&candidate) &&
+		if (type->family == FAMILY_KEYS && !type->is_internal &&
 			compare_bytes(type->name, (uint32) strlen(type->name), op.data, op.length) == 0)
 			return candidate.kind;
 	}
@@ -372,6 +381,29 @@ static void set_amount(struct operation *operation, const Element *element)
 		INT64_FORMAT, element->given[MEMBER_BY] ? integer_member(element, MEMBER_BY, PG_INT64_MIN) : 1);
 
 	sql_operation_set_value(operation, (TextArgument){amount, (uint32) strlen(amount)});
+}
+
+/* A number counts seconds, and a string is an interval. */
+static void set_ttl(struct operation *operation, Element *element)
+{
+	ErrorContextCallback context = {error_context_stack, element_context, element};
+	const JsonbValue *ttl = &element->members[MEMBER_TTL];
+
+	if (!element->given[MEMBER_TTL] || ttl->type == jbvNull)
+		return;
+	if (!operation_type(operation)->stores || element->given[MEMBER_LEASE])
+		invalid(path_of(element, "ttl"), "Only an increment, or a put without a lease, can have a TTL.");
+	if (ttl->type != jbvNumeric && ttl->type != jbvString)
+		invalid(path_of(element, "ttl"), "It must be a number of seconds, or an interval such as \"5 min\".");
+	error_context_stack = &context;
+	if (ttl->type == jbvNumeric)
+		operation->ttl_ms = sql_checked_ttl(
+			1000 * DatumGetFloat8(DirectFunctionCall1(numeric_float8, NumericGetDatum(ttl->val.numeric))));
+	else
+		operation->ttl_ms = sql_checked_ttl(sql_interval_ms(DirectFunctionCall3(
+			interval_in, CStringGetDatum(pnstrdup(ttl->val.string.val, ttl->val.string.len)),
+			ObjectIdGetDatum(INTERVALOID), Int32GetDatum(-1))));
+	error_context_stack = context.previous;
 }
 
 static void set_operation(struct operation *operation, Element *element)
@@ -390,6 +422,7 @@ static void set_operation(struct operation *operation, Element *element)
 					   "Use \"delete_prefix\" or \"delete_range\" to delete several keys.");
 		set_names(operation, element);
 	}
+	set_ttl(operation, element);
 	if (operation->kind == OPERATION_INCREMENT)
 		set_amount(operation, element);
 	else

@@ -282,10 +282,7 @@ Datum paxos_watch(PG_FUNCTION_ARGS)
 	watch.level = sql_consistency_argument(fcinfo, 4);
 	watch.range = key_range_of_prefix(watch.partition.data, watch.partition.length, watch.prefix.data,
 									  watch.prefix.length);
-	watch.span = (struct shard_span){{watch.partition.data, watch.partition.length},
-									 {watch.prefix.data, watch.prefix.length},
-									 {watch.range.end, watch.range.end_length},
-									 false};
-	shard_route_watch(fcinfo, &watch.span, watch_here, &watch);
+	watch.span = shard_span_of_range(&watch.range);
+	shard_route_read(fcinfo, &watch.span, watch_here, &watch, NULL);
 	PG_RETURN_NULL();
 }

@@ -33,32 +33,17 @@ PG_FUNCTION_INFO_V1(paxos_clear);
 PG_FUNCTION_INFO_V1(paxos_clear_all);
 PG_FUNCTION_INFO_V1(paxos_batch);
 
-static uint64 put(TextArgument partition, TextArgument key, TextArgument value, TextArgument request_id)
-{
-	struct operation operation = {.kind = OPERATION_PUT};
-
-	sql_operation_set_checked_key(&operation, partition, key);
-	sql_operation_set_value(&operation, value);
-	sql_notice_empty_partition(partition, "key, value, partition, request_id");
-	return sql_submit_operations(&operation, 1, request_id).revision;
-}
-
 /* ---------------------------------------------------------------- one key */
 
 static Datum put_argument(FunctionCallInfo fcinfo, ValueArgument value_argument)
 {
-	TextArgument key;
-	TextArgument value;
-	TextArgument partition;
+	struct operation operation;
 	TextArgument request_id;
 	uint64 revision;
 
 	client_check_may_write("paxos_put()");
-	key = sql_text_argument(fcinfo, 0, "key");
-	value = value_argument(fcinfo, 1, "value");
-	partition = sql_text_argument(fcinfo, 2, "partition");
-	request_id = sql_request_id_argument(fcinfo, 3);
-	revision = put(partition, key, value, request_id);
+	operation = sql_put_arguments(fcinfo, value_argument, 1, &request_id);
+	revision = sql_submit_operations(&operation, 1, request_id).revision;
 	if (revision == 0) /* the write is deferred until commit */
 		PG_RETURN_NULL();
 	PG_RETURN_INT64((int64) revision);
@@ -87,6 +72,8 @@ Datum paxos_increment(PG_FUNCTION_ARGS)
 
 	client_check_may_write("paxos_increment()");
 	sql_require_argument(fcinfo, 1, "by");
+	if (PG_NARGS() > 4)
+		operation.ttl_ms = sql_ttl_argument(fcinfo, 4);
 	sql_operation_set_checked_key(&operation, partition, key);
 	sql_operation_set_value(&operation,
 							(TextArgument){amount, (uint32) pg_lltoa(PG_GETARG_INT64(1), amount)});

@@ -121,6 +121,7 @@ typedef struct ApplyRow
 	/* in the table */
 	bool stored;
 	ItemPointerData place;
+	uint64 stored_since; /* of its expiry */
 	/* in the state's hash */
 	bool counted;
 	struct state_hash counted_hash;
@@ -134,6 +135,7 @@ typedef struct ApplyRow
 	uint64 revision;
 	uint64 create_revision;
 	int64 written_at_us;
+	struct key_expiry expiry;
 	struct state_hash hash;
 	/* its last event of this batch (events.c), and of which slot that is; 0: it has none */
 	int event;
@@ -169,6 +171,8 @@ extern StoreRows *store_open_rows(void);
 extern void store_close_rows(StoreRows *open);
 /* Fills in what the table has of n rows. */
 extern void store_read_rows(StoreRows *open, ApplyRow **rows, int n);
+/* Whether the table has the key, counting this transaction's own changes. */
+extern bool store_has_row(const ApplyRow *row);
 /* The value of a stored row that was not folded yet; palloc'd. */
 extern const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 limit, uint32 *length);
 /* Puts the rows that exist in their places, and deletes those that do not; sets their places. */
@@ -198,7 +202,7 @@ typedef enum StoreClear
 {
 	CLEAR_PARTITION,
 	CLEAR_ALL,
-	CLEAR_ALL_BUT_MEMBERS /* but the store's own partition */
+	CLEAR_ALL_BUT_MEMBERS /* but the cluster's own partition, and the history of keys */
 } StoreClear;
 
 /* Returns the rows deleted and the sum of their hashes. */

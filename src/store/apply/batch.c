@@ -11,6 +11,7 @@
 #include "store/apply/archives.h"
 #include "store/apply/dry_run.h"
 #include "store/apply/fold.h"
+#include "store/apply/history.h"
 #include "store/apply/policy.h"
 #include "store/apply/quotas.h"
 #include "store/apply/shards.h"
@@ -276,6 +277,8 @@ static int64 execute_other(Fold *fold, const ApplyEntry *entry, const struct ent
 
 	if (operation_is_of_shards(operation))
 		return shards_execute(fold, entry, header, operation);
+	if (policy_is_in_use() && (operation_is_range_delete(operation) || operation_is_clear(operation)))
+		history_record_range(fold, entry, header, operation);
 	if (operation_is_range_delete(operation))
 	{
 		deleted = fold_delete_range(fold, entry, operation);
@@ -303,6 +306,7 @@ static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_h
 	{
 		fold->policy_changed = true;
 		quotas_note_policy(fold, entry, header, operation);
+		history_note_policy(fold, entry, header, operation);
 	}
 	else if (!applied_term_note_key(operation) && !archives_note_key(operation) &&
 			 !shards_note_row(fold->state, operation))

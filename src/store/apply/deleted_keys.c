@@ -37,7 +37,9 @@ void deleted_xact_event(XactEvent event)
 
 static void tell_readers(const ApplyRow *row)
 {
-	absent_add((AbsentKey){row->key_hash, row->partition, row->partition_length, row->key, row->key_length});
+	if (row->partition_length + row->key_length <= COMMAND_KEY_BYTES_MAX)
+		absent_add(
+			(AbsentKey){row->key_hash, row->partition, row->partition_length, row->key, row->key_length});
 }
 
 void deleted_add(const ApplyRow *row)

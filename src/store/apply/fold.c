@@ -10,6 +10,7 @@
 
 #include "store/apply/events.h"
 #include "store/apply/fold.h"
+#include "store/apply/history.h"
 #include "store/apply/policy.h"
 #include "store/apply/term.h"
 #include "base/bytes.h"
@@ -106,6 +107,11 @@ static StoreRows *open_store(Fold *fold)
 	return fold->store;
 }
 
+void fold_open_table(Fold *fold)
+{
+	(void) open_store(fold);
+}
+
 void fold_read_rows(Fold *fold)
 {
 	if (fold->n_rows > 0)
@@ -129,6 +135,7 @@ ApplyRow *fold_load_row(Fold *fold, const struct operation *operation)
 
 static void hash_row(ApplyRow *row)
 {
+	uint8 expiry[EXPIRY_BYTES];
 	struct hashed_row columns = {
 		.partition = row->partition,
 		.partition_length = row->partition_length,
@@ -140,6 +147,8 @@ static void hash_row(ApplyRow *row)
 		.revision = row->revision,
 		.create_revision = row->create_revision,
 		.written_at_us = row->written_at_us,
+		.expiry = (const char *) expiry,
+		.expiry_length = expiry_encode(expiry, row->expiry),
 	};
 
 	row->hash = state_hash_row(&columns);
@@ -230,7 +239,8 @@ void fold_release_value(Value value)
 /* What is declared of the nodes is no user's data. */
 static bool is_watched(const ApplyRow *row)
 {
-	return events_are_wanted() && !is_members_partition(row->partition, row->partition_length);
+	return events_are_wanted() && !is_members_partition(row->partition, row->partition_length) &&
+		   !is_history_partition(row->partition, row->partition_length);
 }
 
 static void set_state(ApplyRow *row, const struct key_state *state)
@@ -243,6 +253,30 @@ static void set_state(ApplyRow *row, const struct key_state *state)
 	row->revision = state->revision;
 	row->create_revision = state->create_revision;
 	row->written_at_us = state->written_at_us;
+	row->expiry = state->expiry;
+}
+
+/* If the batch names the row, as a later trim of the history does, it has been read already, and has to change in memory. */
+void fold_add_row(Fold *fold, const struct operation *operation, struct key_state state)
+{
+	ApplyRow unnamed = probe_for(operation, operation->key, operation->key_length);
+	ApplyRow *row = fold_named_row(fold, operation, operation->key, operation->key_length);
+
+	if (row != NULL)
+	{
+		if (row->exists)
+			return;
+		state.value = memcpy(MemoryContextAlloc(GetMemoryChunkContext(row), state.value_length), state.value,
+							 state.value_length);
+		set_state(row, &state);
+		return;
+	}
+	row = &unnamed;
+	set_state(row, &state);
+	if (store_has_row(row))
+		return;
+	count_row(fold->state, row);
+	store_write_rows(open_store(fold), &row, 1);
 }
 
 enum operation_failure fold_evaluate(Fold *fold, const ApplyRow *row, const struct operation *operation,
@@ -297,8 +331,11 @@ struct operation_result fold_key(Fold *fold, const ApplyEntry *entry, const stru
 	failure = fold_evaluate(fold, row, operation, write, &state, &result);
 	if (failure == FAILURE_UNKNOWN_KIND)
 		fold_raise_unknown(entry, operation);
-	if (failure != FAILURE_NONE || !operation_type(operation)->writes)
+	if (failure != FAILURE_NONE || !operation_type(operation)->writes ||
+		(operation->kind == OPERATION_EXPIRE && result.count == 0))
 		return result;
+	if (policy_is_in_use() && (row->exists || state.exists))
+		history_record_key(fold, entry, header, operation, row);
 	if (row->exists && !state.exists && is_watched(row))
 		add_delete_event(fold, row, write.revision);
 	set_state(row, &state);
@@ -313,17 +350,23 @@ void fold_raise_unknown(const ApplyEntry *entry, const struct operation *operati
 		 operation->kind);
 }
 
-void fold_import(Fold *fold, const struct operation *operation)
+/* K12: the source has sent what is left of a TTL, which counts from here, because this shard's marks say nothing about the source's revisions. */
+void fold_import(Fold *fold, const ApplyEntry *entry, const struct operation *operation)
 {
 	const uint8 *operand = (const uint8 *) operation->operand;
+	struct key_expiry expiry =
+		expiry_decode(operand + SHARD_IMPORT_BYTES, operation->operand_length - SHARD_IMPORT_BYTES);
 
+	if (expiry.ttl_ms != 0)
+		expiry.since = fold_revision(fold, entry);
 	set_state(fold_find_row(fold, operation),
 			  &(struct key_state){.exists = operation->value_kind != VALUE_NONE,
 								  .revision = get_u64(operand),
 								  .create_revision = get_u64(operand + 8),
 								  .value = operation->value,
 								  .value_length = operation->value_length,
-								  .written_at_us = (int64) get_u64(operand + 16)});
+								  .written_at_us = (int64) get_u64(operand + 16),
+								  .expiry = expiry});
 }
 
 /* X7: this reads the table, with the rows of this batch, because shared memory can be ahead of the replicated state. */
@@ -356,7 +399,8 @@ static StoreClear what_is_cleared(const ApplyState *state, const struct operatio
 static bool is_cleared(StoreClear what, const struct operation *operation, const ApplyRow *row)
 {
 	if (what == CLEAR_ALL_BUT_MEMBERS)
-		return !is_members_partition(row->partition, row->partition_length);
+		return !is_members_partition(row->partition, row->partition_length) &&
+			   !is_history_partition(row->partition, row->partition_length);
 	return what == CLEAR_ALL || (row->partition_length == operation->partition_length &&
 								 memcmp(row->partition, operation->partition, row->partition_length) == 0);
 }
@@ -415,7 +459,7 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 			events_add(WATCH_DELETE, row, fold_revision(fold, entry), kv_scan_value(&scan),
 					   scan.value_length);
 		row->stored = row->exists = row->counted = false;
-		fold->state->hash = state_hash_subtract(fold->state->hash, store_hash_of(scan.columns[KV_HASH - 1]));
+		fold->state->hash = state_hash_subtract(fold->state->hash, kv_hash_of(scan.columns[KV_HASH - 1]));
 		deleted.keys++;
 		deleted.bytes += (int64) scan.key_length + scan.value_length;
 		if (is_purge && deleted.keys == SHARD_PURGE_KEYS)

@@ -37,6 +37,9 @@ extern void fold_init(Fold *fold, ApplyState *state, int n_entries);
 /* Writes the rows and closes the table. */
 extern void fold_end(Fold *fold);
 
+/* Opens the table unless it is open.  What this allocates has to last until fold_end(). */
+extern void fold_open_table(Fold *fold);
+
 /* Returns the row of the operation's key.  All rows are named this way first, and then read by fold_read_rows(). */
 extern ApplyRow *fold_find_row(Fold *fold, const struct operation *operation);
 extern void fold_read_rows(Fold *fold);
@@ -54,8 +57,8 @@ extern void fold_release_value(Value value);
 /* The value is NULL unless it is in memory. */
 static inline struct key_state fold_state(const ApplyRow *row)
 {
-	return (struct key_state){row->exists, row->revision,     row->create_revision,
-							  row->value,  row->value_length, row->written_at_us};
+	return (struct key_state){row->exists,       row->revision,      row->create_revision, row->value,
+							  row->value_length, row->written_at_us, row->expiry};
 }
 
 /* Brings the state's hash and row count up to date. */
@@ -69,7 +72,12 @@ static inline uint64 fold_revision(const Fold *fold, const ApplyEntry *entry)
 }
 
 /* Writes or deletes a row as another shard has it, without an event. */
-extern void fold_import(Fold *fold, const struct operation *operation);
+extern void fold_import(Fold *fold, const ApplyEntry *entry, const struct operation *operation);
+/*
+ * Creates the operation's key with this state, without an event, unless it exists.  The row goes into the table at once, so that one short
+ * command can create any number of them.
+ */
+extern void fold_add_row(Fold *fold, const struct operation *operation, struct key_state state);
 /* Runs an operation on one key.  A value in the result is NULL unless it is in memory. */
 extern struct operation_result fold_key(Fold *fold, const ApplyEntry *entry,
 										const struct entry_header *header, const struct operation *operation);

@@ -8,6 +8,7 @@
 #include "utils/memutils.h"
 
 #include "store/apply/policy.h"
+#include "store/catalog/history_rows.h"
 #include "store/shared/shmem.h"
 
 /* Clients can name any number of partitions, so a larger cache is emptied. */
@@ -116,6 +117,7 @@ static PartitionPolicy *read_partition(PartitionName name)
 
 	(void) policy_read(policy_key(POLICY_RESTRICTED, partition), &policy.restricted_at);
 	policy.restricted_at = Max(policy.restricted_at, cache.all_restricted_at);
+	policy.histories = history_kept(partition, NULL, cache.memory);
 	policy.has_quota = limits != NULL;
 	if (policy.has_quota)
 	{

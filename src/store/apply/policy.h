@@ -23,6 +23,7 @@ typedef struct PartitionPolicy
 	bool has_quota;
 	Usage limits;
 	struct operation usage_row;
+	List *histories; /* KeptHistories, of which only the names are current */
 	/* For quotas.c: how the usage changes in the count that has this number. */
 	uint64 count_number;
 	Usage change;

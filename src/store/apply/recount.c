@@ -24,7 +24,7 @@
 
 #include "pg_compat.h"
 #include "store/apply/recount.h"
-#include "store/catalog/store_tables.h"
+#include "store/catalog/kv_scan.h"
 #include "libs/command/outcome.h"
 #include "store/engine/engine.h"
 #include "store/shared/shmem.h"
@@ -63,14 +63,14 @@ static const char *bytes_of(TupleTableSlot *slot, int number, uint32 *length)
 	return VARDATA_ANY(value);
 }
 
-static bool is_stored_hash(TupleTableSlot *slot, int number, struct state_hash hash)
+static bool is_stored_hash(TupleTableSlot *slot, int number, struct state_hash hash, uint32 n_more_bytes)
 {
 	uint8 bytes[16];
 	uint32 length;
 	const char *stored = bytes_of(slot, number, &length);
 
 	state_hash_to_bytes(hash, bytes);
-	return length == sizeof(bytes) && memcmp(stored, bytes, sizeof(bytes)) == 0;
+	return length == sizeof(bytes) + n_more_bytes && memcmp(stored, bytes, sizeof(bytes)) == 0;
 }
 
 /* ---------------------------------------------------------------- rows */
@@ -78,6 +78,7 @@ static bool is_stored_hash(TupleTableSlot *slot, int number, struct state_hash h
 static bool read_kv(TupleTableSlot *slot, struct state_hash *hash)
 {
 	struct hashed_row row = {0};
+	uint8 expiry[EXPIRY_BYTES];
 
 	if (has_nulls(slot, KV_VALUE))
 		return false;
@@ -89,8 +90,10 @@ static bool read_kv(TupleTableSlot *slot, struct state_hash *hash)
 	row.create_revision = (uint64) DatumGetInt64(column(slot, KV_CREATE_REVISION));
 	row.written_at_us = DatumGetTimestampTz(column(slot, KV_WRITTEN_AT)) +
 						(POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
+	row.expiry = (const char *) expiry;
+	row.expiry_length = expiry_encode(expiry, kv_expiry_of(column(slot, KV_HASH)));
 	*hash = state_hash_row(&row);
-	return is_stored_hash(slot, KV_HASH, *hash);
+	return is_stored_hash(slot, KV_HASH, *hash, row.expiry_length);
 }
 
 static bool read_request(TupleTableSlot *slot, struct state_hash *hash)
@@ -113,7 +116,7 @@ static bool read_request(TupleTableSlot *slot, struct state_hash *hash)
 	remembered.details_lost = DatumGetBool(column(slot, REQUEST_DETAILS_LOST));
 	remembered.details = bytes_of(slot, REQUEST_DETAILS, &remembered.details_length);
 	*hash = remembered_hash(&remembered);
-	return is_stored_hash(slot, REQUEST_HASH, *hash);
+	return is_stored_hash(slot, REQUEST_HASH, *hash, 0);
 }
 
 static bool read_void(TupleTableSlot *slot, struct state_hash *hash)

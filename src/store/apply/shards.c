@@ -8,6 +8,7 @@
 
 #include "utils/memutils.h"
 
+#include "store/apply/history.h"
 #include "store/apply/quotas.h"
 #include "store/apply/shards.h"
 #include "base/bytes.h"
@@ -250,6 +251,9 @@ static enum shard_verdict check_rows(Fold *fold, struct command_reader command)
 
 		if (operation.kind == OPERATION_RELEASE && has_leased_key(fold, &operation))
 			return SHARD_LEASED;
+		/* The move waits for the policy, because the history would otherwise have a gap. */
+		if (history_is_floor(&operation) && !fold_find_row(fold, &operation)->exists)
+			return SHARD_REQUIRED;
 		if (operation.kind != OPERATION_REQUIRE && operation.kind != OPERATION_PREPARE)
 			continue;
 		row = fold_find_row(fold, &operation);
@@ -365,13 +369,15 @@ static void run_branch(Fold *fold, const ApplyEntry *entry, const struct entry_h
 	for (bool is_open = command_open(&reader, &part) == DECODE_OK;
 		 is_open && command_next(&reader, &operation) == DECODE_OK;)
 	{
+		struct entry_header authored = *header;
 		CountedWrite write;
 
+		authored.role_tag = reader.header.role_tag;
 		if (!operation_type(&operation)->writes || !operation_is_done(&operation, succeeds))
 			continue;
 		(void) fold_load_row(fold, &operation);
 		write = quotas_before_write(fold, &operation);
-		(void) fold_key(fold, entry, header, &operation);
+		(void) fold_key(fold, entry, &authored, &operation);
 		quotas_after_write(&write);
 	}
 }
@@ -485,6 +491,22 @@ static void import_request(Fold *fold, const ApplyEntry *entry, const struct ent
 	store_request(fold->state, &imported, PG_UINT32_MAX);
 }
 
+/* K13: a history has one floor in each shard.  If this one already has some of its keys, the higher floor holds for all of them. */
+static bool keeps_own_floor(Fold *fold, const struct operation *import)
+{
+	KeptHistory imported;
+	struct shard_span span;
+	Value own;
+
+	if (!history_is_floor(import))
+		return false;
+	imported = history_of_floor(import->key, import->key_length, import->value, import->value_length);
+	span = shard_span_of_range(&imported.keys);
+	own = fold_fetch_value(fold, fold_find_row(fold, import));
+	return shard_map_owns_any(&cache.own, cache.self.name, &span) &&
+		   history_of_floor(import->key, import->key_length, own.bytes, own.length).floor > imported.floor;
+}
+
 int64 shards_execute(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
 					 const struct operation *operation)
 {
@@ -501,10 +523,12 @@ int64 shards_execute(Fold *fold, const ApplyEntry *entry, const struct entry_hea
 			break;
 		case OPERATION_IMPORT:
 			write = quotas_before_write(fold, operation);
-			fold_import(fold, operation);
+			if (!keeps_own_floor(fold, operation))
+				fold_import(fold, entry, operation);
 			quotas_after_write(&write);
 			break;
 		case OPERATION_PURGE:
+			history_purge(fold, entry, operation);
 			purged = fold_delete_range(fold, entry, operation);
 			quotas_count_deleted(operation, purged);
 			break;

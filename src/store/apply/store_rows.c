@@ -32,6 +32,8 @@
 #include "store/catalog/kv_scan.h"
 #include "store/catalog/store_tables.h"
 #include "paxos/formation.h"
+#include "store/shared/clock.h"
+#include "store/shared/expiry_board.h"
 #include "store/shared/tid_cache.h"
 
 #define BULK_ROWS 64
@@ -104,8 +106,13 @@ void store_close_rows(StoreRows *rows)
 
 static void open_indexes(OpenTable *table)
 {
-	if (table->result->ri_IndexRelationDescs == NULL)
-		ExecOpenIndices(table->result, false);
+	MemoryContext caller;
+
+	if (table->result->ri_IndexRelationDescs != NULL)
+		return;
+	caller = MemoryContextSwitchTo(table->executor->es_query_cxt);
+	ExecOpenIndices(table->result, false);
+	MemoryContextSwitchTo(caller);
 }
 
 /*
@@ -132,6 +139,18 @@ static void insert_entries_unchecked(OpenTable *table, TupleTableSlot *slot)
 	}
 }
 
+/* K12: tells the keeper when to look at the page on which a row has just been put.  Only the keeper knows how old a running TTL is. */
+static void note_expiry(ApplyRow *row, BlockNumber old_block)
+{
+	BlockNumber block = ItemPointerGetBlockNumber(&row->place);
+
+	if (row->expiry.ttl_ms != 0 && row->expiry.since != row->stored_since)
+		expiry_board_note(block, clock_ms() + row->expiry.ttl_ms);
+	else if (row->expiry.ttl_ms != 0 && block != old_block)
+		expiry_board_note(block, 0);
+	row->stored_since = row->expiry.since;
+}
+
 /* Indexes a row that has just been inserted from the slot, and notes its place. */
 static void finish_insert(OpenTable *table, TupleTableSlot *slot, ApplyRow *row)
 {
@@ -141,6 +160,7 @@ static void finish_insert(OpenTable *table, TupleTableSlot *slot, ApplyRow *row)
 	else
 		list_free(compat_insert_index_tuples(table->result, slot, table->executor, false));
 	row->place = slot->tts_tid;
+	note_expiry(row, InvalidBlockNumber);
 	ExecClearTuple(slot);
 }
 
@@ -203,7 +223,9 @@ static void read_row(TupleTableSlot *slot, ApplyRow *row)
 	row->create_revision = (uint64) DatumGetInt64(column(slot, KV_CREATE_REVISION));
 	row->written_at_us = DatumGetTimestampTz(column(slot, KV_WRITTEN_AT)) +
 						 (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
-	row->counted_hash = store_hash_of(column(slot, KV_HASH));
+	row->counted_hash = kv_hash_of(column(slot, KV_HASH));
+	row->expiry = kv_expiry_of(column(slot, KV_HASH));
+	row->stored_since = row->expiry.since;
 }
 
 static void find_row(StoreRows *rows, ApplyRow *row)
@@ -278,6 +300,18 @@ void store_read_rows(StoreRows *open, ApplyRow **rows, int n)
 	}
 }
 
+bool store_has_row(const ApplyRow *row)
+{
+	KeyRange range = key_range_of_key(row->partition, row->partition_length, row->key, row->key_length);
+	KvScan scan;
+	bool has_row;
+
+	kv_scan_begin(&scan, &range, NULL);
+	has_row = kv_scan_next(&scan);
+	kv_scan_end(&scan);
+	return has_row;
+}
+
 /*
  * One at a time, when it is looked at: a short command can name more and larger values than there is memory for.
  * The row's place is that of its version before this transaction: one that was written has its value in memory.
@@ -316,7 +350,7 @@ static void fill_slot(OpenTable *table, TupleTableSlot *slot, const ApplyRow *ro
 	values[KV_CREATE_REVISION - 1] = Int64GetDatum((int64) row->create_revision);
 	values[KV_WRITTEN_AT - 1] =
 		TimestampTzGetDatum(row->written_at_us - (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY);
-	values[KV_HASH - 1] = store_hash_datum(row->hash);
+	values[KV_HASH - 1] = kv_hash_datum(row->hash, row->expiry);
 	ExecStoreVirtualTuple(slot);
 	MemoryContextSwitchTo(context);
 }
@@ -332,7 +366,10 @@ static void write_row(OpenTable *table, ApplyRow *row)
 	fill_slot(table, table->slot, row);
 	if (row->stored)
 	{
+		BlockNumber old_block = ItemPointerGetBlockNumber(&row->place);
+
 		update_tuple(table, &row->place);
+		note_expiry(row, old_block);
 		return;
 	}
 	simple_table_tuple_insert(table->relation, table->slot);

@@ -9,7 +9,8 @@
 #include "utils/timestamp.h"
 
 #include "store/apply/apply.h"
-#include "store/catalog/store_tables.h"
+#include "store/catalog/kv_scan.h"
+#include "libs/command/partitions.h"
 #include "paxos/formation.h"
 #include "store/engine/engine.h"
 
@@ -34,7 +35,8 @@ static StorePlan plans[N_STATEMENTS] = {
 	[FIND_PARTITION] = {"SELECT ctid, hash FROM paxoskv.kv WHERE partition OPERATOR(pg_catalog.=) $1",
 						{TEXTOID}},
 	[FIND_ALL] = {"SELECT ctid, hash FROM paxoskv.kv"},
-	[FIND_OTHERS] = {"SELECT ctid, hash FROM paxoskv.kv WHERE partition OPERATOR(pg_catalog.<>) $1",
+	[FIND_OTHERS] = {"SELECT ctid, hash FROM paxoskv.kv WHERE partition OPERATOR(pg_catalog.<>) $1 "
+					 "AND partition OPERATOR(pg_catalog.<>) '" HISTORY_PARTITION "'",
 					 {TEXTOID}},
 };
 
@@ -162,7 +164,7 @@ int64 store_clear(StoreClear what, const char *partition, uint32 partition_lengt
 		if (SPI_processed == 0)
 			break;
 		for (uint64 i = 0; i < SPI_processed; i++)
-			*sum = state_hash_add(*sum, store_hash_of(column(i, 2)));
+			*sum = state_hash_add(*sum, kv_hash_of(column(i, 2)));
 		store_delete_found("kv");
 		removed += (int64) SPI_processed;
 		SPI_freetuptable(SPI_tuptable);

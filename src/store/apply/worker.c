@@ -27,6 +27,7 @@
 #include "store/catalog/store_tables.h"
 #include "libs/log/log.h"
 #include "pg_compat.h"
+#include "store/shared/expiry_board.h"
 #include "store/shared/injection.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
@@ -380,6 +381,7 @@ static void stay_held(ApplyWorker *apply)
 	BackupBoard *backup = &paxos_shared->backup;
 
 	deleted_forget_all(); /* the loader may bring those keys back */
+	expiry_board_invalidate();
 	while (apply_is_hold_asked())
 	{
 		uint32 hold = pg_atomic_read_u32(&snapshot->hold);

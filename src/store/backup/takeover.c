@@ -154,6 +154,9 @@ static void end_leases(StringInfo operations)
 	{
 		const Key *key = lfirst(cell);
 
+		/* K12: keys with a TTL keep their age. */
+		if (strcmp(key->name, LEASES_CLOCK) == 0 || strncmp(key->name, "mark/", strlen("mark/")) == 0)
+			continue;
 		if (strncmp(key->name, "key/", strlen("key/")) == 0)
 			delete_attached_key(operations, key);
 		add_delete(operations, LEASES_PARTITION, key->name);

@@ -12,6 +12,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "store/catalog/kv_scan.h"
@@ -31,6 +32,14 @@ KeyRange key_range_of_prefix(const char *partition, uint32 partition_length, con
 	range.partition = partition;
 	range.partition_length = partition_length;
 	return range;
+}
+
+/* Text has no zero bytes, so no key lies between a key and the same followed by the byte 1. */
+KeyRange key_range_of_key(const char *partition, uint32 partition_length, const char *key, uint32 key_length)
+{
+	return (KeyRange){
+		partition,     partition_length, key, key_length, psprintf("%.*s\1", (int) key_length, key),
+		key_length + 1};
 }
 
 void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)
@@ -54,6 +63,33 @@ void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)
 uint32 kv_text_length(Datum value)
 {
 	return (uint32) (toast_raw_datum_size(value) - VARHDRSZ);
+}
+
+#define HASH_BYTES 16
+
+Datum kv_hash_datum(struct state_hash hash, struct key_expiry expiry)
+{
+	uint8 bytes[HASH_BYTES + EXPIRY_BYTES];
+
+	state_hash_to_bytes(hash, bytes);
+	return store_bytes_datum(bytes, HASH_BYTES + expiry_encode(bytes + HASH_BYTES, expiry));
+}
+
+struct state_hash kv_hash_of(Datum column)
+{
+	bytea *bytes = DatumGetByteaPP(column);
+
+	if (VARSIZE_ANY_EXHDR(bytes) != HASH_BYTES + EXPIRY_BYTES)
+		return store_hash_of(PointerGetDatum(bytes));
+	return state_hash_from_bytes((const uint8 *) VARDATA_ANY(bytes));
+}
+
+struct key_expiry kv_expiry_of(Datum column)
+{
+	bytea *bytes = DatumGetByteaPP(column);
+
+	return expiry_decode((const uint8 *) VARDATA_ANY(bytes) + HASH_BYTES,
+						 (uint32) VARSIZE_ANY_EXHDR(bytes) - HASH_BYTES);
 }
 
 static const char *detoast(KvScan *scan, Datum value)
@@ -86,6 +122,18 @@ bool kv_scan_next(KvScan *scan)
 const char *kv_scan_value(KvScan *scan)
 {
 	return scan->value_length > 0 ? detoast(scan, scan->columns[KV_VALUE - 1]) : "";
+}
+
+struct key_state kv_scan_state(KvScan *scan)
+{
+	return (struct key_state){.exists = true,
+							  .revision = DatumGetUInt64(scan->columns[KV_REVISION - 1]),
+							  .create_revision = DatumGetUInt64(scan->columns[KV_CREATE_REVISION - 1]),
+							  .value = kv_scan_value(scan),
+							  .value_length = scan->value_length,
+							  .written_at_us = DatumGetTimestampTz(scan->columns[KV_WRITTEN_AT - 1]) +
+											   (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY,
+							  .expiry = kv_expiry_of(scan->columns[KV_HASH - 1])};
 }
 
 void kv_scan_end(KvScan *scan)

@@ -9,13 +9,15 @@
 #include "access/genam.h"
 
 #include "store/catalog/store_tables.h"
-#include "libs/command/command.h"
+#include "libs/command/evaluate.h"
 
 typedef struct key_range KeyRange;
 
-/* These allocate the end of a prefix in the current memory context. */
+/* These allocate the end of the range in the current memory context. */
 extern KeyRange key_range_of_prefix(const char *partition, uint32 partition_length, const char *prefix,
 									uint32 prefix_length);
+extern KeyRange key_range_of_key(const char *partition, uint32 partition_length, const char *key,
+								 uint32 key_length);
 /* For an operation that deletes a range or a prefix, or clears a partition. */
 extern KeyRange key_range_of_operation(const struct operation *operation);
 
@@ -38,6 +40,8 @@ extern void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot
 extern bool kv_scan_next(KvScan *scan);
 /* Returns the current row's value, which is fetched only on request because it can be large. */
 extern const char *kv_scan_value(KvScan *scan);
+/* Returns the current row, with its value. */
+extern struct key_state kv_scan_state(KvScan *scan);
 extern void kv_scan_end(KvScan *scan);
 
 /* Returns the first partition of users' keys after that one in the active snapshot, palloc'd, or NULL. */
@@ -45,5 +49,13 @@ extern char *kv_next_user_partition(const char *after);
 
 /* Returns the length of a text column's value without fetching it. */
 extern uint32 kv_text_length(Datum value);
+
+/*
+ * Column "hash" has the row's hash, followed by its expiry if it has one.  With a column of its own, a node could not apply a TTL before
+ * its extension is updated, and programs that copy the table's rows would break.
+ */
+extern Datum kv_hash_datum(struct state_hash hash, struct key_expiry expiry);
+extern struct state_hash kv_hash_of(Datum column);
+extern struct key_expiry kv_expiry_of(Datum column);
 
 #endif /* PAXOSKV_CATALOG_KV_SCAN_H */

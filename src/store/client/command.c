@@ -195,6 +195,16 @@ static uint32 checked_size(const Submission *submission)
 	return (uint32) size;
 }
 
+/* Z6: only an archive and the history of keys, which is part of the policy, need the role. */
+uint32 command_role_tag(void)
+{
+	if (MyBackendType != B_BACKEND || (pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) == 0 &&
+									   shmem_policy_use() == POLICY_ABSENT))
+		return 0;
+	return entry_role_tag(caller_is_remote() ? caller_name()
+											 : GetConfigOption("session_authorization", false, false));
+}
+
 static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 {
 	int64 now_us = GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
@@ -207,11 +217,7 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 					   submission->command.operations, submission->command.n_operations);
 	if (submission->command.checked != NULL && submission->command.request_id_length == 0)
 		command_set_stamp(bytes, size, submission->stamp);
-	/* Z6: only an archive needs the role. */
-	if (MyBackendType == B_BACKEND && pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) != 0)
-		entry_set_role_tag(bytes, entry_role_tag(caller_is_remote() ? caller_name()
-																	: GetConfigOption("session_authorization",
-																					  false, false)));
+	entry_set_role_tag(bytes, command_role_tag());
 }
 
 /* N4: the bit tells apply to share holds, which it must not do for the commands of older logs. */
@@ -550,6 +556,15 @@ static void check_commits(const struct operation *operation)
 						errhint("Use another partition.")));
 }
 
+static void check_history(const struct operation *operation)
+{
+	if (is_history_partition(operation->partition, operation->partition_length))
+		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+						errmsg("partition \"%s\" is reserved for paxoskv", HISTORY_PARTITION),
+						errdetail("It stores the earlier versions of keys."),
+						errhint("Use paxos_keep_history() to shorten or remove a history.")));
+}
+
 /* A grant there is meant for locks, and the partition cannot have a quota.  Keys that an older version accepted can be deleted. */
 static void check_locks(const struct operation *operation)
 {
@@ -569,6 +584,7 @@ void client_check_partition(const struct operation *operation)
 		return;
 	check_leases(operation);
 	check_commits(operation);
+	check_history(operation);
 	check_locks(operation);
 	if (!is_members_partition(operation->partition, operation->partition_length))
 		return;

@@ -29,6 +29,8 @@ extern int command_retry_limit_ms;
 extern ClientResult command_submit_here(const Command *command);
 /* Returns the command as an entry.  Raises the errors that its text or its size would cause in this cluster. */
 extern struct paxos_entry command_as_entry(const Command *command);
+/* Returns the tag of the role for a command's header, or 0 if nobody needs it. */
+extern uint32 command_role_tag(void);
 /* Another shard has applied a command of this session (W19). */
 extern void command_note_forwarded(void);
 /* Only this process knows the locks that it has taken in another shard, so they pin the session (M39). */

@@ -16,9 +16,10 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "store/catalog/store_tables.h"
+#include "store/catalog/kv_scan.h"
 #include "store/client/errors.h"
 #include "store/client/deferred_writes.h"
+#include "store/shared/clock.h"
 #include "store/shared/settings.h"
 
 /* A key that the transaction has looked at or written, as it sees it. */
@@ -121,8 +122,9 @@ static void take_row(SeenKey *seen, HeapTuple tuple, TupleDesc columns)
 	seen->row.revision = (uint64) DatumGetInt64(heap_getattr(tuple, KV_REVISION, columns, &is_null));
 	seen->row.create_revision =
 		(uint64) DatumGetInt64(heap_getattr(tuple, KV_CREATE_REVISION, columns, &is_null));
-	seen->row.written_at_us = DatumGetTimestampTz(heap_getattr(tuple, KV_WRITTEN_AT, columns, &is_null)) +
-							  (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
+	seen->row.written_at_us =
+		DatumGetTimestampTz(heap_getattr(tuple, KV_WRITTEN_AT, columns, &is_null)) + UNIX_EPOCH_US;
+	seen->row.expiry = kv_expiry_of(heap_getattr(tuple, KV_HASH, columns, &is_null));
 }
 
 /* As this node has it, in the snapshot that the transaction's queries have. */
@@ -172,6 +174,9 @@ static void see_write(uint32 index)
 	struct operation_result result;
 
 	Assert(!operation_can_fail(&joined.operations[index]));
+	/* After a rollback to a savepoint, the TTL that the write keeps has to be read again. */
+	if (!found && joined.operations[index].keeps_ttl)
+		read_row(seen, &joined.operations[index]);
 	(void) evaluate(&joined.operations[index], (struct write_context){0}, &seen->row, &result);
 	seen->is_blind = seen->row.exists && (seen->is_blind || !found);
 	seen->written = true;
@@ -366,14 +371,17 @@ static void check_operation(const struct operation *operation)
 /* What waits for COMMIT is the operation's outcome.  The check that look_at() has added makes sure that it still holds then. */
 static void defer_outcome(const struct operation *operation, const struct key_state *state)
 {
-	wait_for_commit(&(struct operation){.kind = state->exists ? OPERATION_PUT : OPERATION_DELETE,
-										.value_kind = state->exists ? VALUE_TEXT : VALUE_NONE,
-										.partition = operation->partition,
-										.partition_length = operation->partition_length,
-										.key = operation->key,
-										.key_length = operation->key_length,
-										.value = state->value,
-										.value_length = state->value_length});
+	wait_for_commit(
+		&(struct operation){.kind = state->exists ? OPERATION_PUT : OPERATION_DELETE,
+							.value_kind = state->exists ? VALUE_TEXT : VALUE_NONE,
+							.partition = operation->partition,
+							.partition_length = operation->partition_length,
+							.key = operation->key,
+							.key_length = operation->key_length,
+							.value = state->value,
+							.value_length = state->value_length,
+							.ttl_ms = operation->ttl_ms,
+							.keeps_ttl = operation_type(operation)->computes && state->expiry.ttl_ms != 0});
 	see_write(joined.n - 1);
 }
 

@@ -368,7 +368,7 @@ static bool lacks_privilege(const struct operation *operation, KeyPrivilege *mis
 	KeyRange range;
 
 	*missing = PRIVILEGE_READ;
-	if ((operation_type(operation)->reads || operation->precondition == PRECONDITION_VALUE) &&
+	if ((operation_type(operation)->reads || operation_compares_value(operation)) &&
 		!privileges_allow_key(PRIVILEGE_READ, partition, key))
 		return true;
 	if (!operation_type(operation)->writes)

@@ -103,8 +103,13 @@ void require_cluster_version(uint32 version, const char *feature)
 void require_known_operations(const struct operation *operations, uint32 n)
 {
 	for (uint32 i = 0; i < n; i++)
-		require_cluster_version(operation_type(&operations[i])->version,
-								operation_type(&operations[i])->name);
+	{
+		const char *feature;
+		uint32 version = operation_version(&operations[i], &feature);
+
+		if (version != 0)
+			require_cluster_version(version, feature);
+	}
 }
 
 /* Whether all members run this version, and some of them joined with an older one. */

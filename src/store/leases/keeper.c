@@ -1,6 +1,6 @@
 /*
  * keeper.c - the lease keeper: it keeps the leases of this node's connections alive and ends those whose connection is gone,
- * and on the leader's node it ends those that have run out.
+ * and on the leader's node it ends those that have run out.  There it also expires keys, and trims their history.
  *
  * It knows all leases, from the table at first and from the ring of changes then.  Whatever it submits takes effect only if the
  * leases are as it knows them (command/leases.h).  The first lease wakes it.  From then on it has a turn ten times a
@@ -21,153 +21,18 @@
 #include "store/engine/engine.h"
 #include "store/features/features.h"
 #include "store/leases/commands.h"
+#include "store/leases/expiry.h"
+#include "store/leases/history_trim.h"
 #include "store/leases/holds.h"
 #include "store/leases/keeper_cache.h"
 #include "store/leases/lease.h"
 #include "store/leases/wait.h"
 #include "store/shards/state/state.h"
 #include "store/shared/clock.h"
+#include "store/shared/expiry_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
-
-/* ---------------------------------------------------------------- the cluster clock */
-
-/*
- * The cluster's clock and its marks as rows; command/leases.h says what they mean.
- *
- * A tick is one command, however many leases there are.  It takes effect only if the clock's row is as the keeper knows it.  Marks
- * change with that row alone, so its success also proves that the marks which were read belong to that clock.
- */
-
-/* In election timeouts. */
-#define TICK_EVERY 10
-/* So many marks are deleted in one command. */
-#define DROP_MAX 1000
-
-typedef struct Marks
-{
-	struct lease_mark *marks;
-	uint32 n;
-} Marks;
-
-static KnownLease *next_long(HASH_SEQ_STATUS *all)
-{
-	KnownLease *lease;
-
-	while ((lease = hash_seq_search(all)) != NULL)
-		if (lease->node_id == 0 && lease_is_long(lease->ttl_ms))
-			break;
-	return lease;
-}
-
-static Marks read_marks(void)
-{
-	uint32 room = 16;
-	Marks read = {palloc(room * sizeof(struct lease_mark)), 0};
-	LeaseWalk walk;
-	LeaseRow row;
-
-	PushActiveSnapshot(GetLatestSnapshot());
-	lease_walk_begin(&walk, "mark/", "mark0", ForwardScanDirection);
-	while (lease_walk_next(&walk, &row))
-	{
-		struct lease_mark mark;
-
-		(void) lease_read_number(row.key + strlen("mark/"), row.key_length - strlen("mark/"), &mark.through);
-		(void) lease_read_number(row.value, row.value_length, &mark.time_ms);
-		if (read.n == room)
-		{
-			room *= 2;
-			read.marks = repalloc(read.marks, room * sizeof(mark));
-		}
-		read.marks[read.n++] = mark;
-	}
-	lease_walk_end(&walk);
-	PopActiveSnapshot();
-	return read;
-}
-
-static struct operation *put_time(LeaseChange *change, const char *key, uint64 time_ms)
-{
-	struct operation *put = lease_change_add(change, OPERATION_PUT, key);
-	const char *value = psprintf(UINT64_FORMAT, time_ms);
-
-	lease_change_set_value(put, value, (uint32) strlen(value));
-	return put;
-}
-
-/* Deletes the marks that no lease counts from, and adds one for the leases that have none.  Returns how many there will be. */
-static uint32 change_marks(LeaseChange *change, const KnownLeases *known, Marks old, uint64 time_ms)
-{
-	bool *needed = palloc0((old.n + 1) * sizeof(bool));
-	char key[LEASE_KEY_MAX];
-	HASH_SEQ_STATUS all;
-	KnownLease *lease;
-	uint32 dropped = 0;
-
-	hash_seq_init(&all, known->leases);
-	while ((lease = next_long(&all)) != NULL)
-		needed[lease_find_mark(old.marks, old.n, lease->life.revision)] = true;
-	for (uint32 i = 0; i < old.n && dropped < DROP_MAX; i++)
-	{
-		if (needed[i])
-			continue;
-		lease_mark_key(key, old.marks[i].through);
-		(void) lease_change_add(change, OPERATION_DELETE, key);
-		dropped++;
-	}
-	if (!needed[old.n])
-		return old.n - dropped;
-	lease_mark_key(key, known->seen);
-	(void) put_time(change, key, time_ms);
-	return old.n - dropped + 1;
-}
-
-/* The clock begins when a long lease has been left alone for a while, and goes with the last one. */
-static bool is_due(const KnownLeases *known, const struct lease_clock *clock)
-{
-	uint64 every_ms = TICK_EVERY * (uint64) paxoskv_election_timeout;
-	HASH_SEQ_STATUS all;
-	KnownLease *lease;
-	bool due = false;
-
-	if (known->tick.revision != 0)
-		return hash_get_num_entries(known->leases) == 0 || lease_tick_is_due(clock, known->tick, every_ms);
-	hash_seq_init(&all, known->leases);
-	while ((lease = next_long(&all)) != NULL)
-		due |= lease_has_run_out(clock, &lease->life, every_ms);
-	return due;
-}
-
-/* Submits a tick if one is due.  For the leader, in a turn in which it has seen all signs of life (lease_see()). */
-static void lease_tick(KnownLeases *known, struct lease_clock *clock)
-{
-	uint64 time_ms = lease_cluster_time(clock, known->tick);
-	LeaseChange change = {0};
-	struct operation *operation;
-	ClientResult result;
-	HASH_SEQ_STATUS all;
-	KnownLease *lease;
-	Marks marks;
-
-	if (!is_due(known, clock))
-		return;
-	marks = read_marks();
-	if (change_marks(&change, known, marks, time_ms) > 0)
-		operation = put_time(&change, LEASES_CLOCK, time_ms);
-	else
-		operation = lease_change_add(&change, OPERATION_DELETE, LEASES_CLOCK);
-	lease_change_require(operation, PRECONDITION_REVISION, known->tick.revision);
-	known_distrust(known);
-	result = lease_change_submit(&change);
-	if (!result.succeeded)
-		return;
-	lease_ticked(clock, result.revision);
-	hash_seq_init(&all, known->leases);
-	while ((lease = next_long(&all)) != NULL)
-		lease_credit(clock, &lease->life, marks.marks, marks.n, time_ms);
-}
 
 #define DATABASE_POLL_MS 250
 /* How often it looks at least; DISCARD ALL wakes nobody. */
@@ -418,19 +283,35 @@ static void end_those(LeaseWorker *worker)
 
 /* ---------------------------------------------------------------- turns */
 
+static void tick(LeaseWorker *worker)
+{
+	bool was_foreign = worker->known.tick.revision != worker->clock.tick_revision;
+	uint64 keys_for_ms = expiry_has_keys_for_ms();
+	Marks marks;
+
+	if ((worker->has_long || worker->known.tick.revision != 0 || keys_for_ms > 0) &&
+		cluster_clock_tick(&worker->known, &worker->clock, keys_for_ms, &marks))
+		expiry_credit(marks, was_foreign);
+}
+
 static void do_turn(void *state)
 {
 	LeaseWorker *worker = state;
+	uint64 applied = client_applied_revision(); /* K1: before the turn reads the clock */
 
 	worker->has_more = false;
 	worker_begin_transaction("maintaining leases");
 	known_follow(&worker->known);
 	renew_node(worker);
 	end_those(worker);
-	if (worker->leads && (worker->has_long || worker->known.tick.revision != 0))
-		lease_tick(&worker->known, &worker->clock);
+	expiry_mark((struct lease_mark){applied, worker->clock.time_ms}, worker->leads);
 	if (worker->leads)
+	{
+		tick(worker);
 		raise_cluster_version_after_upgrade();
+		worker->has_more |= expiry_delete_keys();
+		worker->has_more |= history_trim();
+	}
 	worker_end_transaction();
 }
 
@@ -470,7 +351,7 @@ static void wait_for_database(Datum argument)
 
 static bool is_busy(const LeaseWorker *worker)
 {
-	return hash_get_num_entries(worker->known.leases) > 0;
+	return hash_get_num_entries(worker->known.leases) > 0 || expiry_board_is_in_use();
 }
 
 /* A cancel is for statements.  In a turn it ends what is under way, as lock_timeout does, and here nothing. */

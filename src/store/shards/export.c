@@ -6,7 +6,9 @@
 #include "utils/snapmgr.h"
 
 #include "base/bytes.h"
+#include "store/catalog/history_rows.h"
 #include "store/client/request_history.h"
+#include "store/leases/cluster_clock.h"
 #include "store/shards/worker.h"
 #include "store/shared/clock.h"
 #include "store/shared/watch.h"
@@ -58,6 +60,7 @@ typedef struct Export
 	struct shard_move move;
 	uint64 revision; /* of the snapshot */
 	uint64 n_changes;
+	Marks clock; /* read when it is first needed */
 	/* the command that is being filled */
 	struct operation operations[COMMAND_ROWS];
 	uint32 n;
@@ -97,18 +100,33 @@ static void add_operation(Export *export, struct operation operation)
 	export->bytes += (uint64) operation.partition_length + operation.key_length + operation.value_length;
 }
 
-/* Without a value, the row is deleted. */
-static void add_row(Export *export, const ShardKeyValue *row)
+/* K12: the destination counts from the import, so it gets only what is left of the TTL at most. */
+static struct key_expiry remaining_expiry(Export *export, struct key_expiry expiry)
 {
-	struct shard_span span = {export->move.span.partition, row->key, row->value, false};
+	const Marks *clock = &export->clock;
+
+	if (expiry.ttl_ms == 0)
+		return expiry;
+	if (clock->marks == NULL)
+		export->clock = cluster_clock_read();
+	expiry.ttl_ms -=
+		Min(lease_age_by_marks(clock->marks, clock->n, expiry.since, clock->time_ms), expiry.ttl_ms - 1);
+	return expiry;
+}
+
+/* Without a value, the row is deleted. */
+static void add_row(Export *export, struct shard_text partition, const ShardKeyValue *row)
+{
+	struct shard_span span = {partition, row->key, row->value, false};
 	struct operation import = shard_span_operation(OPERATION_IMPORT, &span);
-	uint8 *operand = palloc(SHARD_IMPORT_BYTES);
+	uint8 *operand = palloc(SHARD_IMPORT_BYTES + EXPIRY_BYTES);
 
 	put_u64(operand, row->revision);
 	put_u64(operand + 8, row->create_revision);
 	put_u64(operand + 16, (uint64) (row->written_at + UNIX_EPOCH_US));
 	import.operand = (const char *) operand;
-	import.operand_length = SHARD_IMPORT_BYTES;
+	import.operand_length = SHARD_IMPORT_BYTES + expiry_encode(operand + SHARD_IMPORT_BYTES,
+															   remaining_expiry(export, row->expiry));
 	add_operation(export, import);
 }
 
@@ -177,7 +195,7 @@ static bool send_changes(Export *export, Relation table)
 		(void) shard_look_up(&lookup, copied.partition, row.key, &row);
 		if (!has_room(export, (uint64) row.key.length + row.value.length, COMMAND_ROWS))
 			send_command(export);
-		add_row(export, &row);
+		add_row(export, copied.partition, &row);
 		export->n_changes++;
 	}
 	lookup_end(&lookup);
@@ -236,10 +254,53 @@ static void add_page(Export *export)
 		row = shard_row_of_scan(&scan);
 		row.key = export->move.next;
 		row.value.data = shard_text_copy(row.value);
-		add_row(export, &row);
+		add_row(export, rest.partition, &row);
 		export->move.copied_keys++;
 	}
 	kv_scan_end(&scan);
+}
+
+/* ---------------------------------------------------------------- history */
+
+static void send_history_rows(Export *export, KeyRange rows, uint64 after_revision)
+{
+	KvScan scan;
+
+	kv_scan_begin(&scan, &rows, GetActiveSnapshot());
+	while (kv_scan_next(&scan))
+	{
+		ShardKeyValue row;
+
+		if (DatumGetUInt64(scan.columns[KV_REVISION - 1]) <= after_revision)
+			continue;
+		if (!has_room(export, (uint64) scan.key_length + scan.value_length, COMMAND_ROWS))
+			send_command(export);
+		row = shard_row_of_scan(&scan);
+		row.key.data = shard_text_copy(row.key);
+		row.value.data = shard_text_copy(row.value);
+		add_row(export, shard_text_of(HISTORY_PARTITION), &row);
+		export->n_changes++;
+	}
+	kv_scan_end(&scan);
+}
+
+/* K13: the floor comes first, because its import stops a trim that the destination had begun before the move. */
+static void send_history(Export *export, uint64 after_revision)
+{
+	ListCell *cell;
+
+	foreach (cell, history_kept(shard_text_copy(export->move.span.partition), GetActiveSnapshot(),
+								CurrentMemoryContext))
+	{
+		const KeptHistory *kept = lfirst(cell);
+		KeyRange keys = shard_key_range(&export->move.span);
+
+		if (!history_narrow(kept, &keys))
+			continue;
+		send_history_rows(export, history_floor_range(kept), 0);
+		send_history_rows(export, history_records_range(&keys), after_revision);
+	}
+	send_command(export);
 }
 
 /* ---------------------------------------------------------------- serving */
@@ -260,6 +321,8 @@ static enum shard_verdict export_snapshot(Export *export, Relation table)
 	struct shard_move own = shard_move_decode(shard_row_read(SHARD_MOVE, GetActiveSnapshot()).value);
 	enum shard_move_state state = own.number == export->move.number ? own.state : MOVE_NONE;
 	struct shard_writer *fields = &export->reply->fields;
+	/* Records never change, so they are all sent with the last page, and later steps add the new ones. */
+	uint64 history_through = export->move.is_complete ? export->move.through : 0;
 	struct shard_writer page;
 	bool have_ids_expired;
 	bool has_all_ids;
@@ -278,6 +341,8 @@ static enum shard_verdict export_snapshot(Export *export, Relation table)
 		add_page(export);
 	}
 	page = take_command(export);
+	if (export->move.is_complete)
+		send_history(export, history_through);
 	export->move.through = export->revision;
 	shard_write_number(fields, SHARD_DONE);
 	shard_write_number(fields, state);

@@ -1,8 +1,8 @@
 /*
- * functions.c - METHOD_FUNCTION, by which leases, locks and watches work from any shard.
+ * functions.c - METHOD_FUNCTION, by which leases, locks, watches and the history of keys work from any shard.
  *
  * That method's arguments are the function's name and its SQL arguments.  Each part of the reply is a row.  A value is 0 for NULL,
- * or 1 and its text; an interval is sent in binary, because its text depends on a setting.
+ * or 1 and its text; an interval is sent in binary and a timestamp as a number, because their text depends on settings.
  */
 #include "postgres.h"
 
@@ -31,10 +31,13 @@
 #define HELD_LOCKS_MAX 10000
 
 static const char *const forwarded_functions[] = {
-	"paxos_watch",           "paxos_txn",       "paxos_lease", "paxos_lease_put", "paxos_keep_alive",
-	"paxos_keep_alive_many", "paxos_end_lease", "paxos_lock",  "paxos_try_lock",  "lease_of"};
+	"paxos_watch",     "paxos_txn",        "paxos_lease",
+	"paxos_lease_put", "paxos_keep_alive", "paxos_keep_alive_many",
+	"paxos_end_lease", "paxos_lock",       "paxos_try_lock",
+	"lease_of",        "paxos_ttl",        "paxos_history",
+	"paxos_as_of"};
 
-/* Set while a function runs for another shard: where a watch leaves its verdict instead of being forwarded again. */
+/* Set while a function runs for another shard: where a read leaves its verdict instead of being forwarded again. */
 static enum shard_verdict *served_verdict = NULL;
 
 /* ---------------------------------------------------------------- values */
@@ -54,7 +57,7 @@ static void write_value(struct shard_writer *writer, Oid type, Datum value, bool
 		shard_write_text(writer, (struct shard_text){VARDATA(bytes), VARSIZE(bytes) - VARHDRSZ});
 		return;
 	}
-	getTypeOutputInfo(type, &output, &is_varlena);
+	getTypeOutputInfo(type == TIMESTAMPTZOID ? INT8OID : type, &output, &is_varlena);
 	shard_write_string(writer, OidOutputFunctionCall(output, value));
 }
 
@@ -76,7 +79,7 @@ static Datum read_value(struct shard_reader *reader, Oid type, bool *is_null)
 								   Int32GetDatum(-1));
 	}
 	(void) pg_verify_mbstr(PG_UTF8, text.data, (int) text.length, false);
-	getTypeInputInfo(type, &input, &parameter);
+	getTypeInputInfo(type == TIMESTAMPTZOID ? INT8OID : type, &input, &parameter);
 	return OidInputFunctionCall(input, shard_text_copy(text), parameter, -1);
 }
 
@@ -302,11 +305,11 @@ bool shard_unlock_in_first(TextArgument name)
 	return was_held;
 }
 
-/* ---------------------------------------------------------------- watches */
+/* ---------------------------------------------------------------- reads of one shard's keys */
 
 /* The other shard must use this session's default level, and not its own. */
-static bool watch_elsewhere(FunctionCallInfo fcinfo, const struct shard_member *shard,
-							const struct shard_span *span)
+static bool read_elsewhere(FunctionCallInfo fcinfo, const struct shard_member *shard,
+						   const struct shard_span *span, NullableDatum *result)
 {
 	NullableDatum *level = &fcinfo->args[PG_NARGS() - 1];
 	NullableDatum given = *level;
@@ -318,15 +321,20 @@ static bool watch_elsewhere(FunctionCallInfo fcinfo, const struct shard_member *
 			CStringGetTextDatum(GetConfigOption("paxoskv.read_consistency", false, false)), false};
 	call = function_call(fcinfo, shard, EFFECT_NONE);
 	*level = given;
-	if (shard_read_verdict(shard_call(&call)) == SHARD_DONE)
-		return true;
-	own = shard_map_read(&call.reply);
-	shard_learn(shard->name, &own, span);
-	return false;
+	if (shard_read_verdict(shard_call(&call)) != SHARD_DONE)
+	{
+		own = shard_map_read(&call.reply);
+		shard_learn(shard->name, &own, span);
+		return false;
+	}
+	(void) shard_read_number(&call.reply); /* whether it has applied a command */
+	if (result != NULL)
+		result->value = read_value(&call.reply, get_func_rettype(fcinfo->flinfo->fn_oid), &result->isnull);
+	return true;
 }
 
-static bool try_watch(FunctionCallInfo fcinfo, const struct shard_span *span,
-					  bool (*watch_here)(void *argument), void *argument)
+static bool try_read(FunctionCallInfo fcinfo, const struct shard_span *span,
+					 bool (*read_here)(void *argument), void *argument, NullableDatum *result)
 {
 	const ShardState *state = shard_require_state();
 	const char *owner = shard_map_owns_all(&state->own, state->self.name, span)
@@ -335,33 +343,34 @@ static bool try_watch(FunctionCallInfo fcinfo, const struct shard_span *span,
 
 	if (owner == NULL)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot watch keys of several shards in one call"),
+						errmsg("%s() cannot span several shards", get_func_name(fcinfo->flinfo->fn_oid)),
 						errdetail("Each shard counts its own revisions."),
 						errhint("Use a longer prefix that lies in one row of paxoskv.ranges, or move the "
 								"partition to one shard.")));
 	if (strcmp(owner, state->self.name) != 0)
-		return watch_elsewhere(fcinfo, shard_directory_member(state->directory, owner), span);
-	if (watch_here(argument))
+		return read_elsewhere(fcinfo, shard_directory_member(state->directory, owner), span, result);
+	if (read_here(argument))
 		return true;
 	state = shard_require_state();
 	shard_learn(state->self.name, &state->own, span);
 	return false;
 }
 
-void shard_route_watch(FunctionCallInfo fcinfo, const struct shard_span *span,
-					   bool (*watch_here)(void *argument), void *argument)
+void shard_route_read(FunctionCallInfo fcinfo, const struct shard_span *span,
+					  bool (*read_here)(void *argument), void *argument, NullableDatum *result)
 {
 	ShardRetry retry;
 
 	if (served_verdict != NULL)
 	{
-		*served_verdict = watch_here(argument) ? SHARD_DONE : SHARD_NOT_HERE;
+		*served_verdict = read_here(argument) ? SHARD_DONE : SHARD_NOT_HERE;
 		return;
 	}
-	if (shard_read_seems_local(&(ShardRead){.span = *span}) && watch_here(argument))
+	if (shard_read_seems_local(&(ShardRead){.span = *span}) && read_here(argument))
 		return;
 	retry = shard_retry_begin(REFUSED_READ);
-	for (uint64 begun_ms = clock_ms(); !try_watch(fcinfo, span, watch_here, argument); begun_ms = clock_ms())
+	for (uint64 begun_ms = clock_ms(); !try_read(fcinfo, span, read_here, argument, result);
+		 begun_ms = clock_ms())
 	{
 		retry.deadline += clock_ms() - begun_ms; /* the range may have left in the middle of a long wait */
 		shard_retry_wait(&retry, SHARD_NOT_HERE);

@@ -22,11 +22,12 @@ extern Datum shard_lock_in_first(FunctionCallInfo fcinfo, TextArgument name, uin
 extern bool shard_unlock_in_first(TextArgument name);
 
 /*
- * Runs paxos_watch() in the shard that owns the span.  "watch_here" runs it on this node, and returns false without any rows if
- * this shard does not own the span.
+ * Runs the called function, whose last argument is a consistency level, in the shard that owns the span.  "read_here" runs it on this
+ * node, and returns false without any rows if this shard does not own the span.  A function that returns no set gets another shard's
+ * answer in *result.
  */
-extern void shard_route_watch(FunctionCallInfo fcinfo, const struct shard_span *span,
-							  bool (*watch_here)(void *argument), void *argument);
+extern void shard_route_read(FunctionCallInfo fcinfo, const struct shard_span *span,
+							 bool (*read_here)(void *argument), void *argument, NullableDatum *result);
 
 /* Serves METHOD_FUNCTION.  shard_end_function() must follow, also after an error. */
 extern void shard_serve_function(struct shard_reader *arguments, ShardReply *reply);

@@ -126,9 +126,12 @@ bool shard_push_snapshot(const ShardRead *read)
 
 static ShardKeyValue row_of_columns(const Datum *columns, struct shard_text key, struct shard_text value)
 {
-	return (ShardKeyValue){key, value, DatumGetUInt64(columns[KV_REVISION - 1]),
+	return (ShardKeyValue){key,
+						   value,
+						   DatumGetUInt64(columns[KV_REVISION - 1]),
 						   DatumGetUInt64(columns[KV_CREATE_REVISION - 1]),
-						   DatumGetTimestampTz(columns[KV_WRITTEN_AT - 1])};
+						   DatumGetTimestampTz(columns[KV_WRITTEN_AT - 1]),
+						   kv_expiry_of(columns[KV_HASH - 1])};
 }
 
 ShardKeyValue shard_row_of_scan(KvScan *scan)
@@ -353,7 +356,8 @@ static void receive_details(Reading *reading, const ClientResult *result)
 											   {detail.row.value, detail.row.value_length},
 											   detail.row.revision,
 											   detail.row.create_revision,
-											   detail.row.written_at_us - UNIX_EPOCH_US},
+											   detail.row.written_at_us - UNIX_EPOCH_US,
+											   {0}},
 							  reading->argument);
 }
 

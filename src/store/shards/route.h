@@ -80,6 +80,7 @@ typedef struct ShardKeyValue
 	uint64 revision;
 	uint64 create_revision;
 	TimestampTz written_at;
+	struct key_expiry expiry; /* only of a row that was read in this shard */
 } ShardKeyValue;
 
 typedef void (*ShardRowReceiver)(const ShardKeyValue *row, void *argument);

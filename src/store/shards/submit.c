@@ -212,7 +212,7 @@ void shard_serve_submit(struct shard_reader *arguments, ShardReply *reply)
 {
 	uint32 n_checked = shard_read_small(arguments, COMMAND_OPERATIONS_MAX);
 	ClientResult result = {.verdict = SHARD_NOT_HERE};
-	const struct operation *last;
+	struct operation *last;
 	Command command;
 	Command part;
 
@@ -223,7 +223,14 @@ void shard_serve_submit(struct shard_reader *arguments, ShardReply *reply)
 	shard_check_message(arguments);
 	part = command;
 	if (last->kind == OPERATION_PREPARE)
+	{
+		/* The finish may come from a worker, so the part itself has to name its author. */
+		uint8 *bytes = memcpy(palloc(last->value_length), last->value, last->value_length);
+
+		entry_set_role_tag(bytes, command_role_tag());
+		last->value = (const char *) bytes;
 		(void) shard_decode_command((struct shard_text){last->value, last->value_length}, 0, &part);
+	}
 	command.checked = n_checked > 0 ? part.operations : NULL;
 	command.n_checked = Min(n_checked, part.n_operations);
 	require_known_operations(part.operations, part.n_operations);

@@ -13,6 +13,7 @@
 #include "store/shared/arena.h"
 #include "store/shared/lease_holds.h"
 #include "store/shared/primary_board.h"
+#include "store/shared/expiry_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
@@ -34,6 +35,7 @@ static void *arena_memory;
 static void *waiters_memory;
 static void *tid_cache_memory;
 static void *absent_memory;
+static void *expiry_memory;
 
 StaticAssertDecl(sizeof(uint8) * FORMATION_BLOB_MAX <= 4096, "a configuration fits PaxosShared.config");
 
@@ -58,6 +60,7 @@ static Size shared_size(void)
 	size = add_size(size, waiters_shmem_size());
 	size = add_size(size, tid_cache_shmem_size());
 	size = add_size(size, absent_shmem_size());
+	size = add_size(size, expiry_board_shmem_size());
 	size = add_size(size, FEED_BYTES);
 	return add_size(size, watch_shmem_size());
 }
@@ -87,6 +90,8 @@ static void locate_parts(void)
 	p += tid_cache_shmem_size();
 	absent_memory = p;
 	p += absent_shmem_size();
+	expiry_memory = p;
+	p += expiry_board_shmem_size();
 	feed_bytes = (uint8 *) p;
 }
 
@@ -147,6 +152,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->flushed_slot, 0);
 	pg_atomic_init_u32(&shared->fsync_was_off, 0);
 	pg_atomic_init_u32(&shared->policy.use, POLICY_UNKNOWN);
+	pg_atomic_init_u64(&shared->policy.history_bytes, 0);
 	pg_atomic_init_u32(&shared->policy.cluster_version, VERSION_OLDEST);
 	pg_atomic_init_u64(&shared->policy.unchanged_through, 0);
 	pg_atomic_init_u64(&shared->state.changes, 0);
@@ -188,6 +194,7 @@ void shmem_startup(void)
 	read_lease_attach(&paxos_shared->read_lease, !found);
 	tid_cache_attach(tid_cache_memory, !found);
 	absent_attach(absent_memory, !found);
+	expiry_board_attach(expiry_memory, !found);
 	metrics_attach(&paxos_shared->metrics, !found);
 	lease_holds_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[3].lock);
 	primary_board_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[4].lock);

@@ -22,7 +22,7 @@
 /* The store's own partitions hold nothing that a client has written. */
 #define KEYS                                                                                                 \
 	"(SELECT partition, key, value, revision FROM paxoskv.kv "                                               \
-	"WHERE partition <> ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:leases}'))"
+	"WHERE partition <> ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:history,paxoskv:leases}'))"
 
 static uint64 slot;
 

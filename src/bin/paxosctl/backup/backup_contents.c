@@ -112,7 +112,8 @@ static bool equals(const char *bytes, size_t length, const char *text)
 
 bool is_reserved_partition(const char *name, size_t length)
 {
-	static const char *const reserved[] = {"paxoskv:cluster", "paxoskv:commits", "paxoskv:leases"};
+	static const char *const reserved[] = {"paxoskv:cluster", "paxoskv:commits", "paxoskv:history",
+										   "paxoskv:leases"};
 
 	for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++)
 	{
@@ -135,7 +136,8 @@ static void note_shard_row(struct contents *contents, const struct hashed_row *r
 static struct state_hash take_key(struct contents *contents, struct cursor *cursor)
 {
 	struct hashed_row row;
-	struct state_hash stored;
+	const char *stored;
+	uint32_t length;
 
 	row.partition = take_required_text(cursor, &row.partition_length);
 	row.key = take_required_text(cursor, &row.key_length);
@@ -144,9 +146,12 @@ static struct state_hash take_key(struct contents *contents, struct cursor *curs
 	row.revision = take_number(cursor);
 	row.create_revision = take_number(cursor);
 	row.written_at_us = (int64_t) (take_number(cursor) + POSTGRES_EPOCH_US);
-	stored = take_hash_column(cursor);
+	stored = take_text(cursor, &length);
+	cursor->failed |= length != HASH_BYTES && length != HASH_BYTES + EXPIRY_BYTES;
 	if (cursor->failed)
-		return stored;
+		return (struct state_hash){0, 0};
+	row.expiry = stored + HASH_BYTES;
+	row.expiry_length = length - HASH_BYTES;
 	contents->users_keys += !is_reserved_partition(row.partition, row.partition_length);
 	note_shard_row(contents, &row);
 	return state_hash_row(&row);

@@ -145,7 +145,10 @@ static enum shard_verdict guard_operation(const struct shard_holdings *shard,
 		case OPERATION_IMPORT:
 		case OPERATION_PURGE:
 			/* N9 and N11 already rule this out, but a mistake here would destroy acknowledged writes. */
-			return shard_map_owns_any(&shard->own, shard->name, &span) ? SHARD_REQUIRED : SHARD_DONE;
+			return !is_history_partition(operation->partition, operation->partition_length) &&
+						   shard_map_owns_any(&shard->own, shard->name, &span)
+					   ? SHARD_REQUIRED
+					   : SHARD_DONE;
 		default:
 			return operation_has_owner(operation) ? guard_span(shard, &span, shares) : SHARD_DONE;
 	}

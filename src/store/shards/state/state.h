@@ -63,6 +63,15 @@ extern uint64 shard_applied_revision(void);
 extern bool shard_has_leased_key(const struct shard_span *span, Snapshot snapshot);
 
 extern KeyRange shard_key_range(const struct shard_span *span);
+
+static inline struct shard_span shard_span_of_range(const KeyRange *range)
+{
+	return (struct shard_span){{range->partition, range->partition_length},
+							   {range->start, range->start_length},
+							   {range->end, range->end_length},
+							   false};
+}
+
 extern char *shard_cluster_id_text(const struct paxos_id *id);
 
 /* ---------------------------------------------------------------- a backend's view */

@@ -1,0 +1,166 @@
+/*
+ * history.c - records what a command replaces, for the prefixes that keep a history (K13).
+ *
+ * A history begins and ends only with a change of the policy, which ends its batch (V4).  So the cached prefixes are always current.
+ */
+#include "postgres.h"
+
+#include "utils/memutils.h"
+
+#include "store/apply/history.h"
+#include "store/apply/policy.h"
+#include "store/shared/shmem.h"
+
+static List *histories_of(const struct operation *operation)
+{
+	if (!policy_is_in_use() || is_internal_partition(operation->partition, operation->partition_length))
+		return NIL;
+	return policy_of_partition(operation->partition, operation->partition_length)->histories;
+}
+
+/* ---------------------------------------------------------------- recording */
+
+/* A key has one record for each revision, which its first change in the command writes. */
+static void record(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+				   const KeptHistory *kept, KeyChange change)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv record", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(memory);
+	struct operation put;
+
+	change.revision = fold_revision(fold, entry);
+	change.role_tag = header->role_tag;
+	/* The changes that a restore makes have no time. */
+	change.changed_at_us = header->origin_time_us != 0 ? header->origin_time_us : change.before.written_at_us;
+	put = history_record(kept->keys.partition, kept->keys.partition_length, &change);
+	fold_add_row(fold, &put,
+				 (struct key_state){.exists = true,
+									.revision = change.revision,
+									.create_revision = change.revision,
+									.value = put.value,
+									.value_length = put.value_length,
+									.written_at_us = change.changed_at_us});
+	(void) pg_atomic_fetch_add_u64(&paxos_shared->policy.history_bytes,
+								   (int64) put.key_length + put.value_length);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(memory);
+}
+
+void history_record_key(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+						const struct operation *operation, const ApplyRow *row)
+{
+	KeyChange change = {.key = row->key,
+						.key_length = row->key_length,
+						.is_expiry = operation->kind == OPERATION_EXPIRE,
+						.before = fold_state(row)};
+	ListCell *cell;
+
+	foreach (cell, histories_of(operation))
+	{
+		const KeptHistory *kept = lfirst(cell);
+		Value value;
+
+		if (!key_range_contains(&kept->keys, row->partition, row->partition_length, row->key,
+								row->key_length))
+			continue;
+		value = fold_fetch_value(fold, row);
+		change.before.value = value.bytes;
+		change.before.value_length = value.length;
+		record(fold, entry, header, kept, change);
+		fold_release_value(value);
+	}
+}
+
+void history_record_range(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+						  const struct operation *operation)
+{
+	bool is_all = operation_type(operation)->scope == SCOPE_STORE;
+	ListCell *cell;
+
+	foreach (cell, is_all ? history_kept(NULL, NULL, CurrentMemoryContext) : histories_of(operation))
+	{
+		const KeptHistory *kept = lfirst(cell);
+		KeyRange keys = is_all ? kept->keys : key_range_of_operation(operation);
+		KvScan scan;
+
+		if (!history_narrow(kept, &keys))
+			continue;
+		fold_write_rows(fold);
+		fold_open_table(fold);
+		kv_scan_begin(&scan, &keys, NULL);
+		while (kv_scan_next(&scan))
+			record(
+				fold, entry, header, kept,
+				(KeyChange){.key = scan.key, .key_length = scan.key_length, .before = kv_scan_state(&scan)});
+		kv_scan_end(&scan);
+	}
+}
+
+/* ---------------------------------------------------------------- beginning and ending */
+
+static void delete_rows(Fold *fold, const ApplyEntry *entry, KeyRange rows)
+{
+	struct operation delete = history_operation(OPERATION_DELETE_RANGE, "", "");
+
+	delete.key = rows.start;
+	delete.key_length = rows.start_length;
+	delete.value = rows.end;
+	delete.value_length = rows.end_length;
+	(void) fold_delete_range(fold, entry, &delete);
+}
+
+void history_purge(Fold *fold, const ApplyEntry *entry, const struct operation *purge)
+{
+	KeyRange keys = key_range_of_operation(purge);
+
+	if (histories_of(purge) != NIL)
+		delete_rows(fold, entry, history_records_range(&keys));
+}
+
+/* X7: a node of 0.5.0 can get the row as a copy from another shard, and would record nothing. */
+static bool do_all_nodes_record(void)
+{
+	return policy_has_row(VERSION_PREFIX "6");
+}
+
+/* If two calls have raced past the check for overlapping prefixes, the later one replaces the other's history. */
+void history_note_policy(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+						 const struct operation *operation)
+{
+	bool begins = operation_type(operation)->stores;
+	KeptHistory named;
+	struct operation put;
+	ListCell *cell;
+
+	if (!is_own_key_with_prefix(operation, POLICY_HISTORY))
+		return;
+	named = history_of_name(operation->key + strlen(POLICY_HISTORY),
+							operation->key_length - strlen(POLICY_HISTORY));
+	fold_write_rows(fold);
+	foreach (cell, history_kept(named.keys.partition, NULL, CurrentMemoryContext))
+	{
+		const KeptHistory *kept = lfirst(cell);
+		bool is_named = strcmp(kept->keys.start, named.keys.start) == 0;
+		KeyRange common = named.keys;
+
+		if (begins && is_named)
+			return;
+		if (begins ? !history_narrow(kept, &common) : !is_named)
+			continue;
+		delete_rows(fold, entry, history_floor_range(kept));
+		delete_rows(fold, entry, history_records_range(&kept->keys));
+	}
+	if (!begins || !do_all_nodes_record())
+		return;
+	put =
+		history_operation(OPERATION_PUT, history_name(HISTORY_FLOOR, named.keys.partition, named.keys.start),
+						  psprintf(UINT64_FORMAT, fold_revision(fold, entry)));
+	fold_add_row(fold, &put,
+				 (struct key_state){.exists = true,
+									.revision = fold_revision(fold, entry),
+									.create_revision = fold_revision(fold, entry),
+									.value = put.value,
+									.value_length = put.value_length,
+									.written_at_us = header->origin_time_us});
+}

@@ -1,0 +1,21 @@
+/*
+ * expiry.h - the lease keeper's part in the expiry of keys (K12).  It calls these functions in this order, in the transaction of each turn.
+ */
+#ifndef PAXOSKV_LEASES_EXPIRY_H
+#define PAXOSKV_LEASES_EXPIRY_H
+
+#include "postgres.h"
+
+#include "store/leases/cluster_clock.h"
+
+/* On every node: that revision had been applied here when the keeper's own clock showed that time. */
+extern void expiry_mark(struct lease_mark now, bool leads);
+
+/* The others are for the leader.  Returns for how long there may have been keys with a TTL, or 0 if there are none. */
+extern uint64 expiry_has_keys_for_ms(void);
+/* Takes the cluster's marks after a tick of this turn.  "are_new" says that another leader had ticked last. */
+extern void expiry_credit(Marks marks, bool are_new);
+/* Submits at most one command that deletes expired keys.  Returns whether more pages are waiting to be read. */
+extern bool expiry_delete_keys(void);
+
+#endif /* PAXOSKV_LEASES_EXPIRY_H */
