@@ -22,7 +22,7 @@ use Math::BigInt;
 
 my $json = JSON::PP->new->canonical->allow_nonref;
 my @keys = ('a', 'a/1', 'a/2', "b'", 'm', 'm/1', 'z');
-my @values = ('0', '1', '10', '-7', ' +08 ', '100', '42', '', 'pear', 'pears', '1.5', '9223372036854775807', '-9223372036854775808');
+my @values = ('0', '1', '10', '-7', ' +08 ', '100', '42', '', 'pear', 'pears', '1.5', '-2.5e1', '9223372036854775807', '-9223372036854775808');
 
 sub new
 {
@@ -48,18 +48,20 @@ sub matches
 sub invoke
 {
 	my ($self, $function, @arguments) = @_;
-	return "$function(" . join(', ', map { literal($_) } @arguments) . ", partition => '$self->{partition}')";
+	my $ttl = $self->{ttl} ? ", ttl => '$self->{ttl} hours'" : '';
+	return "$function(" . join(', ', map { literal($_) } @arguments) . "$ttl, partition => '$self->{partition}')";
 }
 
 # ---------------------------------------------------------------- keys
 
+# TTLs are in hours, so no key expires during a test.
 sub store
 {
-	my ($self, $key, $value) = @_;
+	my ($self, $key, $value, $ttl) = @_;
 	my $version = { key => $key, above => $self->{highest}{$key} // 0, is_pending => 1 };
 	push @{ $self->{pending} }, $version;
 	$self->{written}{$key} = 1;
-	$self->{rows}{$key} = { value => "$value", version => $version, created => ($self->{rows}{$key} // {})->{created} // $version };
+	$self->{rows}{$key} = { value => "$value", ttl => $ttl, version => $version, created => ($self->{rows}{$key} // {})->{created} // $version };
 	return $version;
 }
 
@@ -77,6 +79,11 @@ sub commit
 {
 	my ($self) = @_;
 	$_->{is_pending} = 0 for splice @{ $self->{pending} };
+	for my $key (keys %{ $self->{written} })
+	{
+		my ($row, $changes) = ($self->{rows}{$key}, $self->{changes}{$key} //= []);
+		push @$changes, $row if ($row // 0) != ($changes->[-1] // 0);
+	}
 	$self->{written} = {};
 	return;
 }
@@ -116,11 +123,11 @@ sub value_of { my ($self, $key) = @_; return ($self->{rows}{$key} // {})->{value
 
 sub increment
 {
-	my ($self, $key, $by) = @_;
+	my ($self, $key, $by, $ttl) = @_;
 	my ($old) = ($self->value_of($key) // 0) =~ /^ *([-+]?\d+) *\z/ or return push @{ $self->{errors} }, '22P02';
 	my $sum = Math::BigInt->new($old =~ s/^\+?0*(?=\d)//r) + $by;
 	return push @{ $self->{errors} }, '22003' if $sum > '9223372036854775807' || $sum < '-9223372036854775808';
-	$self->store($key, $sum);
+	$self->store($key, $sum, ($self->{rows}{$key} // {})->{ttl} // $ttl);
 	return "$sum";
 }
 
@@ -142,12 +149,30 @@ sub rows_call
 
 sub read_all { my ($self) = @_; return $self->rows_call($self->invoke('paxos_prefix', ''), undef, @keys); }
 
+# The keys with these prefixes must have a history.  A move can leave the revisions before it unreadable.
+sub history_prefixes { return qw(a m); }
+
+sub read_history
+{
+	my ($self) = @_;
+	my $key = pick(map { with_prefix($_) } history_prefixes());
+	my $changes = $self->{changes}{$key} // [];
+	my $then = $self->{moves} ? 'h.value' : "(SELECT value FROM paxos_as_of(h.revision, h.key, partition => '$self->{partition}'))";
+	splice @$changes, 0, -3 if @$changes > 3;
+	return {
+		sql => "ARRAY(SELECT jsonb_build_array(kind, value, $then, role = session_user) FROM "
+		  . '(SELECT * FROM ' . $self->invoke('paxos_history', $key) . ' ORDER BY revision DESC LIMIT 3) AS h)',
+		expected => [ map { [ $_ ? ('put', $_->{value}, $_->{value}) : ('delete', undef, undef), JSON::PP::true ] } reverse @$changes ]
+	};
+}
+
 sub draw_read
 {
 	my ($self) = @_;
 	my ($key, $other, $prefix, $limit) = (pick(@keys), pick(@keys), pick('', 'a', 'a/', 'm'), pick(undef, 0 .. 3));
 	return pick(
 		sub { +{ sql => $self->invoke('paxos_get', $key), expected => $self->value_of($key) } },
+		sub { +{ sql => 'round(extract(epoch FROM ' . $self->invoke('paxos_ttl', $key) . ') / 36000) * 10', expected => ($self->{rows}{$key} // {})->{ttl} } },
 		sub { $self->rows_call($self->invoke('paxos_get_row', $key), undef, $key) },
 		sub { $self->rows_call($self->invoke('paxos_get_many', "{$key,$other,$key}"), undef, grep { $_ eq $key || $_ eq $other } @keys) },
 		sub { $self->rows_call($self->invoke('paxos_prefix', $prefix, $limit), $limit, with_prefix($prefix)) },
@@ -160,8 +185,8 @@ sub draw_read
 sub draw_check
 {
 	my ($self) = @_;
-	my ($key, $value, $compare, $kind) = (pick(@keys), pick(@values), pick('=', '!=', '<', '>'), pick(qw(exists value revision lease)));
-	my %holds = map { $_ => 1 } @{ { '=' => [0], '!=' => [ -1, 1 ], '<' => [-1], '>' => [1] }->{$compare} };
+	my ($key, $value, $compare, $kind) = (pick(@keys), pick(@values), pick(qw(= != < > <= >=)), pick(qw(exists value number revision lease)));
+	my %holds = map { $_ => 1 } @{ { '=' => [0], '!=' => [ -1, 1 ], '<' => [-1], '>' => [1], '<=' => [ -1, 0 ], '>=' => [ 0, 1 ] }->{$compare} };
 	my %check = (key => $key, partition => $self->{partition});
 	my $row = $self->{rows}{$key};
 	my $revision = $row ? $row->{version}{revision} : 0;
@@ -171,6 +196,12 @@ sub draw_check
 		return ($lease->{lock} ? { lock => $lease->{lock}, token => 0 + $lease->{number} } : { lease => 0 + $lease->{number} }, $lease->{hours});
 	}
 	return ({ %check, value => "$value", compare => $compare }, $row && $holds{ $row->{value} cmp $value }) if $kind eq 'value';
+	if ($kind eq 'number')
+	{
+		my $number = pick(-25, 0, 1.5, 8, 9, 42, 100);
+		my $order = !$row ? undef : $compare =~ /^!?=/ ? $row->{value} cmp "@{[ $number + 0 ]}" : $row->{value} =~ /\d/ ? $row->{value} <=> $number : undef;
+		return ({ %check, value => 0 + $number, compare => $compare }, defined $order && $holds{$order});
+	}
 	if ($kind eq 'revision' && defined $revision && !$self->{written}{$key})
 	{
 		my $number = $revision + pick(0, 1);
@@ -183,8 +214,9 @@ sub draw_check
 sub draw_operation
 {
 	my ($self, $key) = @_;
-	my @choices = ([ put => key => $key, value => '' . pick(@values) ], [ delete => key => $key ], [ get => key => $key ],
-		[ increment => key => $key, by => pick(1, -3) ]);
+	my @ttl = @{ pick([], [], [ ttl => 360_000 ], [ ttl => '200 hours' ]) };
+	my @choices = ([ put => key => $key, value => '' . pick(@values), @ttl ], [ delete => key => $key ], [ get => key => $key ],
+		[ increment => key => $key, by => pick(1, -3), @ttl ]);
 	push @choices, [ delete_prefix => prefix => $key ] if $self->can_delete_ranges;
 	return { partition => $self->{partition}, op => @{ pick(@choices) } };
 }
@@ -193,11 +225,12 @@ sub run_operation
 {
 	my ($self, $operation) = @_;
 	my ($op, $key) = @$operation{qw(op key)};
+	my $ttl = { 360_000 => 100, '200 hours' => 200 }->{ $operation->{ttl} // '' };
 	return { %$operation, deleted => $self->remove(with_prefix($operation->{prefix})) } if $op eq 'delete_prefix';
 	return { %$operation, deleted => boolean($self->remove($key)) } if $op eq 'delete';
 	return { %$operation, exists => boolean($self->{rows}{$key}), $self->row_of($key) } if $op eq 'get';
-	$self->store($key, $operation->{value}) if $op eq 'put';
-	$self->increment($key, $operation->{by}) if $op eq 'increment';
+	$self->store($key, $operation->{value}, $ttl) if $op eq 'put';
+	$self->increment($key, $operation->{by}, $ttl) if $op eq 'increment';
 	return { %$operation{qw(op key partition)}, $op eq 'increment' ? $self->row_of($key) : () };
 }
 
@@ -237,12 +270,14 @@ sub draw_write
 	my ($key, $other, $value, $by) = (pick(@keys), pick(@keys), pick(@values), pick(1, 5, -2));
 	my ($old, $before) = ($self->value_of($key), $self->savepoint);
 	my $guess = pick($old, undef, pick(@values));
-	my $put_if = sub { boolean($_[0] && $self->store($key, $value)) };
+	my $ttl = pick(undef, undef, 100, 200);
+	my $put_if = sub { boolean($_[0] && $self->store($key, $value, $_[1])) };
+	my $with_ttl = sub { local $self->{ttl} = $ttl; $self->invoke(@_) };
 	my @choices = (
-		sub { $self->invoke('paxos_put', $key, $value), $self->revision_of($self->store($key, $value)) },
+		sub { $with_ttl->('paxos_put', $key, $value), $self->revision_of($self->store($key, $value, $ttl)) },
 		sub { $self->invoke('paxos_delete', $key), boolean($self->remove($key)) },
-		sub { $self->invoke('paxos_increment', $key, $by), $self->increment($key, $by) },
-		sub { $self->invoke('paxos_insert', $key, $value), $put_if->(!defined $old) },
+		sub { $with_ttl->('paxos_increment', $key, $by), $self->increment($key, $by, $ttl) },
+		sub { $with_ttl->('paxos_insert', $key, $value), $put_if->(!defined $old, $ttl) },
 		sub { $self->invoke('paxos_update', $key, $value), $put_if->(defined $old) },
 		sub { $self->invoke('paxos_cas', $key, $guess, $value), $put_if->(literal($guess) eq literal($old)) },
 		sub { $self->draw_batch }, (sub { $self->draw_txn }) x 5);
@@ -250,10 +285,9 @@ sub draw_write
 	  if $self->can_delete_ranges;
 	local $self->{errors} = [];
 	my ($sql, $expected) = pick(@choices)->();
+	$self->roll_back($before) if @{ $self->{errors} };
 	$self->commit if !$self->{deferred};
-	return { sql => $sql, expected => $expected } if !@{ $self->{errors} };
-	$self->roll_back($before);
-	return { sql => $sql, errors => $self->{errors} };
+	return { sql => $sql, @{ $self->{errors} } ? (errors => $self->{errors}) : (expected => $expected) };
 }
 
 # ---------------------------------------------------------------- leases and locks

@@ -48,12 +48,17 @@ sub check_path
 	my ($name, $node, $round, %flags) = @_;
 	($session, $model, $calls, @recent) = (PaxosKV::Session->new($node, 'postgres'), PaxosKV::KeyModel->new(partition => $name, %flags), 0);
 	srand $seed;
+	{
+		delete local $ENV{PGUSER};
+		$node->safe_psql('postgres', "SELECT paxos_keep_history('$_', '1 day', '$name')") for PaxosKV::KeyModel::history_prefixes();
+	}
 	my $agrees = eval {
 		while ($calls < $calls_per_path)
 		{
 			check_call($model->draw_lease_call) for 1 .. 4;
 			$round->();
 			check_call($model->read_all);
+			check_call($model->read_history);
 		}
 		1;
 	};
@@ -122,7 +127,7 @@ $store->add($_) for qw(a b);
 $store->query('a', "SELECT paxos_split('m', 'across shards'); SELECT paxos_move_range('b', 'across shards', 'm')");
 check_path('forwarded', $second, \&immediate_calls);
 check_path('across shards', $second, \&immediate_calls, split => 1);
-check_path('retried', $second, \&retried_calls);
+check_path('retried', $second, \&retried_calls, moves => 1);
 
 my $cluster = PaxosKV::Relay->new(nodes => 2, conf => $quiet);
 $cluster->change('CREATE TABLE t (a int); GRANT paxoskv_writer, paxoskv_locker TO app');

@@ -1,0 +1,55 @@
+-- The arguments of TTLs and of numeric checks.  test/t/keys/key_paths.pl has their ordinary use on every path, and expiry.pl the expiry itself.
+SET client_min_messages = warning;
+CREATE FUNCTION hours(key text) RETURNS numeric RETURN round(extract(epoch FROM paxos_ttl(key, 'ttl')) / 3600);
+
+-- values of any type, and calls from before there were TTLs
+SELECT paxos_put('text', 'x', ttl => '1 hour', partition => 'ttl') > 0 AS text, paxos_put('int', 4, interval '2 hours', 'ttl') > 0 AS int,
+	paxos_put_bytea('bytes', '\x00', ttl => '1 month', partition => 'ttl') > 0 AS bytes,
+	paxos_insert('json', '{}'::jsonb, ttl => '3 hours', partition => 'ttl') AS json, paxos_put('none', 'x', ttl => NULL, partition => 'ttl') > 0 AS none;
+SELECT key, value, hours(key) FROM paxos_range(partition => 'ttl');
+SELECT paxos_put('text', 4, 'ttl') > 0, paxos_insert('new', 4, 'ttl'), paxos_increment('n', '5', 'ttl'), hours('text'), hours('missing');
+PREPARE untyped AS SELECT paxos_increment($1, $2, $3), paxos_put($4, $5, $3) > 0;
+EXECUTE untyped('n', 1, 'ttl', 'text', 'y');
+
+-- a rate limiter: the first increment begins the TTL
+SELECT paxos_increment('rate', ttl => '1 hour', partition => 'ttl'), paxos_increment('rate', ttl => '9 hours', partition => 'ttl'),
+	paxos_increment('rate', partition => 'ttl'), hours('rate');
+
+-- the TTL is part of a request
+SELECT paxos_put('once', 'x', '1 hour', 'ttl', 'with a TTL') = paxos_put('once', 'x', '60 min', 'ttl', 'with a TTL');
+\set VERBOSITY terse
+SELECT paxos_put('once', 'x', '2 hours', 'ttl', 'with a TTL');
+
+-- what is refused
+SELECT paxos_put('k', 'x', ttl => '999 ms');
+SELECT paxos_put('k', 'x', ttl => '-1 hour');
+SELECT paxos_increment('k', ttl => '102 years');
+\set VERBOSITY default
+SELECT paxos_txn('[]', '[{"op": "put", "key": "k", "value": 1, "ttl": 0}]', '[]');
+\set VERBOSITY terse
+SELECT paxos_txn('[]', '[{"op": "put", "key": "k", "value": 1, "ttl": "soon"}]', '[]');
+SELECT paxos_txn('[]', '[{"op": "put", "key": "k", "value": 1, "ttl": true}]', '[]');
+SELECT paxos_txn('[]', '[{"op": "put", "key": "k", "value": 1, "ttl": 5, "lease": 1}]', '[]');
+SELECT paxos_txn('[]', '[{"op": "delete", "key": "k", "ttl": 5}]', '[]');
+SELECT paxos_txn('[{"key": "k", "exists": true, "ttl": 5}]', '[]', '[]');
+SELECT paxos_txn('[]', '[{"op": "expire", "key": "k"}]', '[]');
+SELECT paxos_txn('[{"key": "k", "compare": "<", "value": 1e100}]', '[]', '[]');
+
+-- numbers are ordered as PostgreSQL orders them
+CREATE FUNCTION holds(stored text, compare text, given jsonb) RETURNS boolean LANGUAGE sql AS $$
+	SELECT paxos_put('n', stored, 'ttl');
+	SELECT (paxos_txn(jsonb_build_array(jsonb_build_object('partition', 'ttl', 'key', 'n', 'compare', compare, 'value', given)), '[]', '[]')
+		->> 'succeeded')::boolean
+$$;
+WITH numbers AS (SELECT unnest(ARRAY['0', '-0.0', '9', '49', '100', ' +049.00 ', '-9', '-49', '.05', '0.5', '5.', '5e-1', '1E+2', '-1e-30',
+	'9223372036854775808', '9223372036854775807.5']) AS n)
+SELECT count(*) AS pairs, count(*) FILTER (WHERE holds(a.n, '<', to_jsonb(b.n::numeric)) <> (a.n::numeric < b.n::numeric)
+	OR holds(a.n, '<=', to_jsonb(b.n::numeric)) <> (a.n::numeric <= b.n::numeric)) AS wrong
+FROM numbers AS a, numbers AS b;
+SELECT to_json(left(stored, 10)) AS stored, holds(stored, '<', '1') OR holds(stored, '>=', '1') AS is_number
+FROM unnest(ARRAY['', '-', '.', '1e', 'e1', '1.2.3', '1 2', 'NaN', '1e9999999999', repeat('1', 64), repeat('1', 100000)]) AS stored;
+SELECT holds('9', '>', '49') AS number, holds('9', '>', '"49"') AS string, holds('9', '>=', '"9"') AS at_least, holds('9.0', '=', '9') AS equal;
+
+SELECT agrees FROM paxos_verify();
+SELECT paxos_clear('ttl');
+DROP FUNCTION hours, holds;

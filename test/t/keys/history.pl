@@ -1,0 +1,91 @@
+# The history of keys stays within its limits, and survives restarts, snapshots, restores and moves between shards (K13).
+
+use strict;
+use warnings;
+
+use PaxosKV::Cluster;
+use PaxosKV::Ctl;
+use PaxosKV::Shards;
+use Test::More;
+
+my $store = PaxosKV::Shards->new(shards => 2, nodes => { a => 3 }, join => 0);
+my $cluster = $store->shard('a');
+my $changes = "SELECT string_agg(concat_ws(' ', key, kind, value), ', ') FROM paxos_history(prefix => '', partition => 'kept')";
+my $bytes = "SELECT coalesce(sum(octet_length(key || value)), 0) FROM paxoskv.kv WHERE partition = 'paxoskv:history' AND key LIKE '_/%s/%%'";
+
+# This node applies the writes and the trims of their records in the same batches.
+my $late = $cluster->leader % 3 + 1;
+my $id = $cluster->leader;
+$cluster->wait_until_connected($_) for $cluster->ids;
+$cluster->query($id, "SELECT paxos_keep_history('', '1 day', 'kept')");
+$cluster->suspend_worker($late, 'apply worker');
+
+my $first = $cluster->query($id, "SELECT paxos_put('a', 1, 'kept')");
+$cluster->query($id, "SELECT paxos_put('a', 2, 'kept'), paxos_put('b', 3, ttl => '1 s', partition => 'kept')");
+my $expected = 'a put 1, a put 2, b put 3, b expire';
+$cluster->wait_for('the expiry', sub { $cluster->query($id, $changes) eq $expected });
+
+subtest 'the retention' => sub {
+	$cluster->query($id, "SELECT paxos_keep_history('', '1 s', 'brief')");
+	my $old = $cluster->query($id, "SELECT paxos_batch('{a,b}', '{1,1}', 'brief')");
+	$cluster->query($id, "SELECT paxos_delete('a', 'brief'), paxos_delete(repeat(chr(1), 1000), 'brief'), paxos_put(repeat(chr(1), 1000), 1, 'brief')");
+	$cluster->wait_for('the trim', sub { $cluster->query($id, sprintf $bytes, 'brief') == 0 });
+	my $refusal = $cluster->try($id, "SELECT paxos_as_of($old, 'a', partition => 'brief')");
+	is($refusal->{state}, '72000', 'a revision that is gone is an error, also for a key that is gone');
+	my ($oldest) = $refusal->{err} =~ /oldest revision that can be read is (\d+)/;
+	is($cluster->query($id, "SELECT count(*) FROM paxos_as_of($oldest, prefix => '', partition => 'brief')"), 2, '... and the one that it names works');
+	is($cluster->query($id, "SELECT kind, value, role FROM paxos_history('b', partition => 'brief')"), 'put|1|', 'the current version remains');
+};
+
+subtest 'the size' => sub {
+	$cluster->query($id, "SELECT paxos_keep_history('', '1 day', 'small', max_bytes => 50000), paxos_keep_history('', '1 day', 'quota'), "
+		  . "paxos_set_quota('quota', max_bytes => 50000)");
+	for my $partition (qw(small quota))
+	{
+		$cluster->query($id, "SELECT count(paxos_batch(ARRAY(SELECT generate_series(1, 20)::text), array_fill(rpad(i::text, 50), '{20}'), '$partition')) "
+			  . 'FROM generate_series(1, 150) AS i');
+		$cluster->wait_for("the history of $partition to shrink", sub { $cluster->query($id, sprintf $bytes, $partition) <= 55_000 });
+		is($cluster->query($id, "SELECT max(value::int), max(value::int) - min(value::int) + 1 - count(*) FROM paxos_history('7', partition => '$partition')"),
+			'150|0', "$partition: the newest versions remain, without a gap");
+	}
+	is($cluster->query($id, $changes), $expected, 'other histories are left alone');
+};
+
+subtest 'copies' => sub {
+	$cluster->resume($late);
+	$cluster->wait_until_equal;
+	is($cluster->query($late, $changes), $expected, 'a node that was behind');
+	$cluster->query($late, 'SELECT paxos_resync()');
+	is($cluster->query($late, $changes), $expected, 'a snapshot');
+
+	my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
+	my $copy = PaxosKV::Cluster->new(nodes => 1);
+	is((PaxosKV::Ctl->new($cluster, $id)->run('backup', '--fast', $file))[0], 0, 'a backup');
+	is((PaxosKV::Ctl->new($copy)->run('restore', $file))[0], 0, 'its restore');
+	$copy->query(1, "SELECT paxos_delete('a', 'kept')");
+	is($copy->query(1, $changes), $expected =~ s/, b/, a delete, b/r, '... has the history, and continues it');
+	$copy->stop(1);
+};
+
+subtest 'moves between shards' => sub {
+	my $as_of = "SELECT value FROM paxos_as_of($first, 'a', partition => 'kept')";
+	$store->add($_) for qw(a b);
+	$store->query('a', "SELECT paxos_move_range('b', 'busy')");
+	$store->query('b', "SELECT count(paxos_put('k', i, 'busy')) FROM generate_series(1, 1000) AS i");
+	for my $move ([qw(b a)], [qw(a b)])
+	{
+		my ($to, $from) = @$move;
+		$store->query('a', "SELECT paxos_move_range('$to', 'kept')");
+		$store->query($from, "SELECT paxos_put('c', '$to', 'kept')");
+		$expected .= ", c put $to";
+		is($store->query($_, $changes), $expected, "after a move to $to, shard $_ reads the whole history") for qw(a b);
+		is($store->query($from, "SET datestyle = 'SQL, DMY'; $as_of AS r WHERE written_at > now() - interval '1 hour'"), 1, '... and an old revision');
+		$store->wait_until_settled;
+		is($store->query($from, 'SELECT FROM paxos_sync(); ' . sprintf $bytes, 'kept'), 0, '... and the source has none of it');
+	}
+	$store->query('b', "SELECT paxos_keep_history('', NULL, 'kept')");
+	is($store->query($_, "SELECT FROM paxos_sync(); SELECT count(*) FROM paxoskv.histories WHERE partition = 'kept'"), 0, "shard $_ removes it") for qw(a b);
+	$cluster->wait_until_equal;
+};
+
+done_testing();
