@@ -81,7 +81,7 @@ SELECT paxos_txn('[{"key": "a", "exists": "yes"}]', '[]', '[]');
 SELECT paxos_txn('[{"key": "a", "exists": true, "compare": "="}]', '[]', '[]');
 SELECT paxos_txn('[{"key": "a", "exists": true, "revision": 1}]', '[]', '[]');
 SELECT paxos_txn('[{"key": "a", "value": null}]', '[]', '[]');
-SELECT paxos_txn('[{"key": "a", "value": "x", "compare": "<="}]', '[]', '[]');
+SELECT paxos_txn('[{"key": "a", "value": "x", "compare": "=<"}]', '[]', '[]');
 SELECT paxos_txn('[{"key": "a", "revision": 1.5}]', '[]', '[]');
 SELECT paxos_txn('[{"key": "a", "revision": -1}]', '[]', '[]');
 SELECT paxos_txn('[{"key": "a", "revision": 9223372036854775808}]', '[]', '[]');

@@ -117,6 +117,10 @@ DROP FUNCTION pages(bigint);
 -- In FROM a plan node of the extension walks the index as rows are asked for.
 EXPLAIN (COSTS OFF) SELECT key FROM paxos_range('a', 'b') WHERE value <> '' LIMIT 3;
 EXPLAIN (COSTS OFF) SELECT key FROM paxos_prefix('a');
+-- only bytewise ascending order needs no sort
+EXPLAIN (COSTS OFF) SELECT key FROM paxos_prefix('a') ORDER BY key COLLATE "C" LIMIT 1;
+EXPLAIN (COSTS OFF) SELECT key FROM paxos_prefix('a') ORDER BY key COLLATE "C" DESC LIMIT 1;
+EXPLAIN (COSTS OFF) SELECT key FROM paxos_prefix('a') ORDER BY value COLLATE "C" LIMIT 1;
 SELECT key FROM paxos_range() WHERE value <> '' AND key > 'apple' LIMIT 2;
 -- rows as such
 SELECT r.value, pg_typeof(r), (r).key FROM paxos_prefix('ban') AS r;

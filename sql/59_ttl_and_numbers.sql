@@ -15,6 +15,15 @@ EXECUTE untyped('n', 1, 'ttl', 'text', 'y');
 SELECT paxos_increment('rate', ttl => '1 hour', partition => 'ttl'), paxos_increment('rate', ttl => '9 hours', partition => 'ttl'),
 	paxos_increment('rate', partition => 'ttl'), hours('rate');
 
+-- a put that keeps the TTL, or the lack of one
+SELECT paxos_txn('[]', '[{"op": "put", "partition": "ttl", "key": "rate", "value": 0, "ttl": "keep"},
+	{"op": "put", "partition": "ttl", "key": "none", "value": 0, "ttl": "keep"}]', '[]') -> 'succeeded' AS done, hours('rate'), hours('none');
+BEGIN;
+SET LOCAL paxoskv.in_transaction = join;
+SELECT paxos_txn('[]', '[{"op": "put", "partition": "ttl", "key": "rate", "value": 7, "ttl": "keep"}]', '[]') -> 'succeeded' AS done;
+COMMIT;
+SELECT paxos_get('rate', 'ttl'), hours('rate');
+
 -- the TTL is part of a request
 SELECT paxos_put('once', 'x', '1 hour', 'ttl', 'with a TTL') = paxos_put('once', 'x', '60 min', 'ttl', 'with a TTL');
 \set VERBOSITY terse

@@ -227,24 +227,29 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 {
 	uint64 applied = client_commands_applied();
 	MemoryContext context = CurrentMemoryContext;
+	QueryRun *outer_run = query_run;
+	QueryRun run = {.memory = query->estate->es_query_cxt};
 	ExecutorCall call = {engine_hooks, query, .direction = direction,
 						 .count = count COMPAT_EXECUTE_ONCE_ARGUMENT(execute_once)};
 
 	if (statement_nesting == 0 && ActivePortal != NULL)
 		late_errors_resume(query->estate->es_query_cxt);
 	statement_nesting++;
+	query_run = &run;
 	PG_TRY();
 	{
 		run_executor(&call);
 	}
 	PG_CATCH();
 	{
+		query_run = outer_run;
 		statement_nesting--;
 		storage_note_caught_error(context);
 		correct_cancel(applied, context);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	query_run = outer_run;
 	statement_nesting--;
 	session_note_query(query);
 	if (statement_nesting == 0 && query->operation == CMD_SELECT)

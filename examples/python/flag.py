@@ -21,11 +21,8 @@ def ask(order: list[str], query: str, *parameters: object) -> int:
 
 
 def main(key: str, value: str, ttl: str, *nodes: str) -> None:
-    order = list(nodes)
-    # If the reply is lost, the retry creates a second lease, and the unused one expires.
-    lease = ask(order, "SELECT paxos_lease(%s)", ttl)
-    put = "SELECT paxos_lease_put(%s, %s, %s, request_id => %s)"  # The request ID makes it idempotent.
-    print(ask(order, put, lease, key, value, str(uuid.uuid4())))
+    put = "SELECT paxos_put(%s, %s, ttl => %s, request_id => %s)"  # The request ID makes it idempotent.
+    print(ask(list(nodes), put, key, value, ttl, str(uuid.uuid4())))
 
 
 main(*sys.argv[1:])

@@ -162,6 +162,12 @@ bool recv_notice(struct paxos *p, struct peer *peer, const struct paxos_message 
 	return true;
 }
 
+/* Q10: nothing can be chosen in this epoch without this node, so it needs no grant and no clock. */
+static bool is_sole_leader(const struct paxos *p)
+{
+	return p->quorums.voters == 1 && p->role == PAXOS_LEADER && p->leader_chosen >= p->noop_slot;
+}
+
 /*
  * Q3.  A log at a higher ballot holds everything that was chosen at lower ones, so the latest position suffices.  The highest slot
  * would be safe too, but it could be the tail of a deposed leader, which is never applied.
@@ -172,6 +178,11 @@ void paxos_read_lease(const struct paxos *p, struct paxos_read_lease *lease)
 	struct log_position latest;
 
 	*lease = (struct paxos_read_lease){0};
+	if (is_sole_leader(p) && has_usable_position(p))
+	{
+		*lease = (struct paxos_read_lease){.until_ms = UINT64_MAX, .index = p->leader_chosen};
+		return;
+	}
 	if (h->until_ms == 0 || !has_usable_position(p))
 		return;
 	latest = later_position(heard_position(p), h->floor);

@@ -208,6 +208,22 @@ pageTest("an edited key stays attached to its lease", "keys", async (page) => {
 	assert.equal(await valueOf("service"), "");
 });
 
+pageTest("an edited key keeps its TTL, and shows its history", "keys", async (page) => {
+	await sql(1, "SELECT paxos_keep_history('session', '1 day')", "SELECT paxos_put('session', 'opened', ttl => '5 h')");
+	await page.press("session");
+	await page.sees("expires in 5 h");
+	await valueField(page).fill("renamed");
+	await page.press("Save");
+	await closed(page);
+	assert.equal(await sql(1, "SELECT paxos_get('session'), paxos_ttl('session') > '4 h'"), "renamed|t");
+	await page.press("session");
+	await page.press("History");
+	await page.sees("opened");
+	await sql(1, "SELECT paxos_keep_history('session', NULL), paxos_delete('session')");
+	await page.press("History");
+	await page.sees("paxos_keep_history");
+});
+
 pageTest("names with line ends and spaces are not mistaken for others", "keys", async (page) => {
 	await sql(1, "SELECT paxos_put('plain', '', 'ab'), paxos_put(E'x\\ny/key ', '', E'a\\nb')");
 	await page.reload();

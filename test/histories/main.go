@@ -1,6 +1,6 @@
 // Clients on all nodes of a cluster read, write and swap values of a few rows of a replicated table, and of a few keys, while
 // somebody breaks the cluster (./run); then the history of it must be linearizable. They also run transactions on lists, which
-// must be serializable (lists.go). They use the simple and the extended protocol, and some of their statements time out or are
+// must be serializable (lists.go), and use keys that expire (expiring.go). They use the simple and the extended protocol, and some of their statements time out or are
 // canceled: one that is then reported as refused must have had no effect.
 //
 //	histories SECONDS PAGE PORT...    the servers' ports; the rest comes from the environment, as for psql
@@ -67,7 +67,7 @@ func outcomeOf(err error) outcome {
 	return unknown
 }
 
-// store is one of the two kinds of registers.
+// store is one of the kinds of registers.
 type store interface {
 	create(ctx context.Context, conn *pgx.Conn, register string) error
 	read(ctx context.Context, conn *pgx.Conn, register string) (int, error)
@@ -226,24 +226,29 @@ func (c *client) step(ctx context.Context) error {
 	if err := c.disturb(ctx); err != nil {
 		return err
 	}
-	switch register := fmt.Sprintf("%d %d", age, rand.IntN(registersNow)); rand.IntN(3) {
+	switch register := fmt.Sprintf("%d %d", age, rand.IntN(registersNow)); rand.IntN(5) {
 	case 0:
-		return c.operate(ctx, rows{}, "row "+register)
+		return c.operate(ctx, rows{}, "row "+register, kind(rand.IntN(3)))
 	case 1:
-		return c.operate(ctx, keys{}, "key "+register)
+		return c.operate(ctx, keys{}, "key "+register, kind(rand.IntN(3)))
+	case 2:
+		return c.operate(ctx, expiring{}, expiringPrefix+register, kind(rand.IntN(3)))
+	case 3:
+		// Nobody writes the previous generation's keys any more, so they are about to expire.
+		return c.operate(ctx, expiring{}, fmt.Sprintf("%s%d %d", expiringPrefix, age-1, rand.IntN(registersNow)), read)
 	}
 	return c.transact(ctx, age)
 }
 
 // operate does one operation and notes it, unless it certainly had no effect and showed nothing.
-func (c *client) operate(ctx context.Context, store store, register string) error {
+func (c *client) operate(ctx context.Context, store store, register string, what kind) error {
 	if !c.known[register] {
 		if err := store.create(ctx, c.conn, register); err != nil {
 			return err
 		}
 		c.known[register], c.last = true, 0
 	}
-	asked := request{register: register, kind: kind(rand.IntN(3)), expected: c.last}
+	asked := request{register: register, kind: what, expected: c.last}
 	heard := answer{}
 	called := c.history.now()
 	var err error
@@ -294,16 +299,18 @@ func (c *client) run(until time.Time) {
 // ---------------------------------------------------------------- all of it
 
 func run(seconds int, page string, ports []string) error {
-	if err := errors.Join(checkJudge(), checkListJudge()); err != nil {
+	if err := errors.Join(checkJudge(), checkListJudge(), checkExpiryJudge()); err != nil {
 		return err
 	}
 	h := &history{begun: time.Now()}
 	var all sync.WaitGroup
+	var numbers []uint16
 	for _, text := range ports {
 		port, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {
 			return err
 		}
+		numbers = append(numbers, uint16(port))
 		for range clientsOfNode {
 			all.Go(func() {
 				c := &client{history: h, id: int(clients.Add(1)), port: uint16(port), known: map[string]bool{}}
@@ -316,10 +323,21 @@ func run(seconds int, page string, ports []string) error {
 	if len(h.operations) < 10*seconds {
 		return errors.New("that is too few to say anything")
 	}
-	if verdict := judge(h.operations, page); verdict != "" {
+	versions, err := finalVersions(numbers)
+	if err != nil {
+		return err
+	}
+	if len(versions) < seconds {
+		return fmt.Errorf("%d versions of expiring keys are too few to say anything", len(versions))
+	}
+	operations, err := withVersions(h.operations, versions)
+	if err != nil {
+		return err
+	}
+	if verdict := judge(operations, page); verdict != "" {
 		return errors.New(verdict)
 	}
-	fmt.Println("linearizable, each row and each key")
+	fmt.Printf("linearizable, each row and each key, with %d versions of expiring keys\n", len(versions))
 	committed, err := judgeLists(h.transactions)
 	if err != nil {
 		return err

@@ -29,15 +29,9 @@ func ask(ctx context.Context, nodes []string, query string, arguments ...any) (a
 
 func main() {
 	key, value, ttl, nodes := os.Args[1], os.Args[2], os.Args[3], os.Args[4:]
-	ctx := context.Background()
-	// If the reply is lost, the retry creates a second lease, and the unused one expires.
-	lease, err := ask(ctx, nodes, "SELECT paxos_lease($1::text::interval)", ttl)
-	if err == nil {
-		// The request ID makes it idempotent.
-		put := "SELECT paxos_lease_put($1, $2, $3::text, request_id => $4)"
-		_, err = ask(ctx, nodes, put, lease, key, value, rand.Text())
-	}
-	if err != nil {
+	// The request ID makes it idempotent.
+	put := "SELECT paxos_put($1, $2::text, ttl => $3::text::interval, request_id => $4)"
+	if _, err := ask(context.Background(), nodes, put, key, value, ttl, rand.Text()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

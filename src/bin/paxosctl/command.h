@@ -49,6 +49,8 @@ enum exit_status run_replicate(struct session *session, const struct arguments *
 /* keys.c */
 enum exit_status run_get(struct session *session, const struct arguments *arguments);
 enum exit_status run_put(struct session *session, const struct arguments *arguments);
+enum exit_status run_ttl(struct session *session, const struct arguments *arguments);
+enum exit_status run_history(struct session *session, const struct arguments *arguments);
 enum exit_status run_increment(struct session *session, const struct arguments *arguments);
 enum exit_status run_delete(struct session *session, const struct arguments *arguments);
 enum exit_status run_clear(struct session *session, const struct arguments *arguments);
@@ -73,6 +75,9 @@ enum exit_status run_unrestrict(struct session *session, const struct arguments 
 enum exit_status run_set_quota(struct session *session, const struct arguments *arguments);
 enum exit_status run_drop_quota(struct session *session, const struct arguments *arguments);
 enum exit_status run_usage(struct session *session, const struct arguments *arguments);
+enum exit_status run_keep_history(struct session *session, const struct arguments *arguments);
+enum exit_status run_drop_history(struct session *session, const struct arguments *arguments);
+enum exit_status run_histories(struct session *session, const struct arguments *arguments);
 
 /* nodes.c: what a node knows and does */
 enum exit_status run_health(struct session *session, const struct arguments *arguments);

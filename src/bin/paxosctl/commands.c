@@ -49,8 +49,8 @@ const struct command commands[] = {
 	 "member that had the same address.",
 	 run_join},
 	{"get", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
-	 READS | RANGES | ONE(OPTION_LONG) | ONE(OPTION_NO_NEWLINE) | ONE(OPTION_BINARY), COMPLETE_KEYS,
-	 "print a key's value, or list a range of keys",
+	 READS | RANGES | ONE(OPTION_LONG) | ONE(OPTION_NO_NEWLINE) | ONE(OPTION_BINARY) | ONE(OPTION_AS_OF),
+	 COMPLETE_KEYS, "print a key's value, or list a range of keys",
 	 "For one key, prints the value followed by a newline, unless --no-newline is given.\n"
 	 "The exit status is 1 if the key does not exist. --json, --csv, --expanded and\n"
 	 "--long print the row instead. --binary writes the value's bytes and nothing else,\n"
@@ -59,7 +59,8 @@ const struct command commands[] = {
 	 "A range of keys is read from a single snapshot, in bytewise order. --json, --csv\n"
 	 "and --no-align stream the rows.",
 	 run_get},
-	{"put", "KEY [VALUE]", 1, 2, WRITES | CONDITIONS | ONE(OPTION_LEASE) | ONE(OPTION_BINARY), COMPLETE_KEYS,
+	{"put", "KEY [VALUE]", 1, 2,
+	 WRITES | CONDITIONS | ONE(OPTION_LEASE) | ONE(OPTION_TTL) | ONE(OPTION_BINARY), COMPLETE_KEYS,
 	 "set a key and print its new revision",
 	 "Without VALUE, stores standard input unchanged, including any trailing newline:\n"
 	 "\n"
@@ -68,12 +69,21 @@ const struct command commands[] = {
 	 "    paxosctl put --binary logo <logo.png\n"
 	 "    paxosctl get --binary logo >logo.png\n"
 	 "\n"
-	 "If a condition is false, nothing is printed and the exit status is 1.",
+	 "If a condition is false, nothing is printed and the exit status is 1. Without --ttl,\n"
+	 "the key no longer expires.",
 	 run_put},
-	{"increment", "KEY [AMOUNT]", 1, 2, WRITES, COMPLETE_KEYS,
+	{"increment", "KEY [AMOUNT]", 1, 2, WRITES | ONE(OPTION_TTL), COMPLETE_KEYS,
 	 "add to an integer atomically, and print the sum",
-	 "The amount is 1 by default, and a missing key counts as 0. Put -- before a negative amount.",
+	 "The amount is 1 by default, and a missing key counts as 0. Put -- before a negative amount.\n"
+	 "--ttl applies only if the key has no TTL yet.",
 	 run_increment},
+	{"ttl", "KEY", 1, 1, READS, COMPLETE_KEYS, "print the time until a key expires",
+	 "The exit status is 1 if the key does not exist or has no TTL.", run_ttl},
+	{"history", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
+	 READS | ONE(OPTION_PREFIX) | ONE(OPTION_FROM) | ONE(OPTION_TO), COMPLETE_KEYS,
+	 "list the versions of keys, and who wrote them",
+	 "The keys must have a history; see \"keep-history\". \"get --as-of\" reads them at a revision.",
+	 run_history},
 	{"delete", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
 	 WRITES | CONDITIONS | ONE(OPTION_PREFIX) | ONE(OPTION_FROM) | ONE(OPTION_TO), COMPLETE_KEYS,
 	 "delete a key or a range of keys, and print the number deleted",
@@ -118,7 +128,9 @@ const struct command commands[] = {
 	{"lease", "TTL", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING, "create a lease and print its number",
 	 "The lease expires, and its keys are deleted, unless it is renewed within TTL:\n"
 	 "\n"
-	 "    paxosctl put --lease $(paxosctl lease '1 day') flags/sale on",
+	 "    paxosctl put --lease $(paxosctl lease '1 min') services/web/db1 up\n"
+	 "\n"
+	 "For a key that only has to expire, use \"put --ttl\" instead.",
 	 run_lease},
 	{"keep-alive", "LEASE", 1, 1, 0, COMPLETE_NOTHING, "renew a lease and print its remaining time", NULL,
 	 run_keep_alive},
@@ -151,6 +163,15 @@ const struct command commands[] = {
 	 "remove the quota of a partition", "The exit status is 1 if it had none.", run_drop_quota},
 	{"usage", "", 0, 0, 0, COMPLETE_NOTHING, "show the size and the quota of each partition", NULL,
 	 run_usage},
+	{"keep-history", "PREFIX RETENTION", 2, 2, WRITES | ONE(OPTION_MAX_BYTES), COMPLETE_KEYS,
+	 "keep the earlier versions of the keys with a prefix",
+	 "A version is kept for RETENTION after it was replaced, such as '30 days', while the\n"
+	 "history fits in --max-bytes (default: 64MB).",
+	 run_keep_history},
+	{"drop-history", "PREFIX", 1, 1, WRITES, COMPLETE_KEYS,
+	 "delete the history of a prefix, and stop keeping it", NULL, run_drop_history},
+	{"histories", "", 0, 0, 0, COMPLETE_NOTHING, "list the prefixes that have a history", NULL,
+	 run_histories},
 	{"ui", "", 0, 0, ONE(OPTION_LISTEN) | ONE(OPTION_READ_ONLY), COMPLETE_NOTHING,
 	 "serve the web console and print its address",
 	 "Runs until Ctrl-C or SIGTERM. The address grants all of your role's privileges.\n"

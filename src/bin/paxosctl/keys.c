@@ -25,10 +25,14 @@ static enum exit_status get_one(struct session *session, const struct arguments 
 	const char *columns = arguments->option[OPTION_LONG] ? "*"
 						  : wants_row(arguments)         ? "key, value, revision"
 														 : "value";
-	char *text = format_text("SELECT %s FROM @paxos_get_row($1, $2, consistency => $3)", columns);
-	struct statement get = {
-		.query = {
-			text, {arguments->words[0], partition_of(arguments), arguments->option[OPTION_CONSISTENCY]}, 3}};
+	const char *as_of = arguments->option[OPTION_AS_OF];
+	char *text =
+		format_text("SELECT %s FROM @%s, consistency => $3)", columns,
+					as_of != NULL ? "paxos_as_of($4::bigint, $1, partition => $2" : "paxos_get_row($1, $2");
+	struct statement get = {.query = {text,
+									  {arguments->words[0], partition_of(arguments),
+									   arguments->option[OPTION_CONSISTENCY], as_of},
+									  4}};
 	enum exit_status status;
 	PGresult *row = request(session, arguments, &get, &status);
 
@@ -54,9 +58,9 @@ static enum exit_status get_binary(struct session *session, const struct argumen
 	enum exit_status status;
 	PGresult *row;
 
-	if (arguments->count == 0 || wants_row(arguments))
+	if (arguments->count == 0 || wants_row(arguments) || arguments->option[OPTION_AS_OF] != NULL)
 	{
-		complain("--binary requires a single key, and cannot be used with an output format\n"
+		complain("--binary requires a single key, and cannot be used with --as-of or an output format\n"
 				 "HINT:  Without --binary, binary values are shown in hexadecimal.");
 		return EXIT_NOT_DONE;
 	}
@@ -83,18 +87,27 @@ static const char *range_columns(const struct arguments *arguments)
 	return arguments->option[OPTION_LONG] ? "*" : "key, value, revision";
 }
 
+/* The parameters are $1 prefix or first key, $2 limit, $3 partition, $4 consistency, $5 end and $6 revision. */
+static const char *range_call(const struct arguments *arguments)
+{
+	bool is_prefix = arguments->option[OPTION_PREFIX] != NULL;
+
+	if (arguments->option[OPTION_AS_OF] == NULL)
+		return is_prefix ? "paxos_prefix($1, $2::bigint, $3, $4)" : "paxos_range($1, $5, $2::bigint, $3, $4)";
+	return is_prefix ? "paxos_as_of($6::bigint, NULL, $1, NULL, NULL, $3, $4) LIMIT $2::bigint"
+					 : "paxos_as_of($6::bigint, NULL, NULL, $1, $5, $3, $4) LIMIT $2::bigint";
+}
+
 static enum exit_status get_range(struct session *session, const struct arguments *arguments)
 {
-	const char *prefix = arguments->option[OPTION_PREFIX];
-	const char *limit = arguments->option[OPTION_LIMIT];
-	const char *call =
-		prefix != NULL ? "paxos_prefix($1, $2::bigint, $3, $4)" : "paxos_range($1, $5, $2::bigint, $3, $4)";
-	char *text = format_text("SELECT %s FROM @%s", range_columns(arguments), call);
-	struct statement get = {
-		.query = {text,
-				  {prefix != NULL ? prefix : arguments->option[OPTION_FROM], limit, partition_of(arguments),
-				   arguments->option[OPTION_CONSISTENCY], arguments->option[OPTION_TO]},
-				  prefix != NULL ? 4 : 5}};
+	char *text = format_text("SELECT %s FROM (SELECT * FROM @%s) AS k", range_columns(arguments),
+							 range_call(arguments));
+	struct statement get = {.query = {text,
+									  {option_or(arguments, OPTION_PREFIX, arguments->option[OPTION_FROM]),
+									   arguments->option[OPTION_LIMIT], partition_of(arguments),
+									   arguments->option[OPTION_CONSISTENCY], arguments->option[OPTION_TO],
+									   arguments->option[OPTION_AS_OF]},
+									  6}};
 	struct table *table;
 	enum exit_status status;
 	PGresult *rows;
@@ -137,9 +150,46 @@ enum exit_status run_get(struct session *session, const struct arguments *argume
 	}
 	if (arguments->option[OPTION_LIMIT] != NULL && !check_number(arguments->option[OPTION_LIMIT], "--limit"))
 		return EXIT_NOT_DONE;
+	if (arguments->option[OPTION_AS_OF] != NULL && !check_number(arguments->option[OPTION_AS_OF], "--as-of"))
+		return EXIT_NOT_DONE;
 	if (arguments->option[OPTION_BINARY] != NULL)
 		return get_binary(session, arguments);
 	return arguments->count > 0 ? get_one(session, arguments) : get_range(session, arguments);
+}
+
+enum exit_status run_history(struct session *session, const struct arguments *arguments)
+{
+	const struct statement history = {
+		.query = {"SELECT * FROM @paxos_history($1, $2, $3, $4, $5, $6)",
+				  {arguments->count > 0 ? arguments->words[0] : NULL, arguments->option[OPTION_PREFIX],
+				   arguments->option[OPTION_FROM], arguments->option[OPTION_TO], partition_of(arguments),
+				   arguments->option[OPTION_CONSISTENCY]},
+				  6}};
+
+	if (selects_keys(arguments))
+		return request_table(session, arguments, &history);
+	complain("history requires exactly one of: a key, --prefix, or --from and --to");
+	return EXIT_NOT_DONE;
+}
+
+enum exit_status run_ttl(struct session *session, const struct arguments *arguments)
+{
+	const struct statement ttl = {
+		.query = {"SELECT ttl FROM @paxos_ttl($1, $2, $3) AS ttl WHERE ttl IS NOT NULL",
+				  {arguments->words[0], partition_of(arguments), arguments->option[OPTION_CONSISTENCY]},
+				  3}};
+	enum exit_status status;
+	PGresult *row = request(session, arguments, &ttl, &status);
+
+	if (row != NULL && PQntuples(row) == 0)
+	{
+		remark("key \"%s\" does not exist or has no TTL", arguments->words[0]);
+		status = EXIT_NOT_SO;
+	}
+	else if (row != NULL)
+		print_value(arguments, &session->connection, row);
+	PQclear(row);
+	return status;
 }
 
 /* ---------------------------------------------------------------- values from standard input */
@@ -239,8 +289,8 @@ static int condition_of(const struct arguments *arguments)
 /* A write of one key: with a condition it is a transaction, which says in one step whether it held and what came of it. */
 struct write
 {
-	const char
-		*plain; /* what it selects without one: $1 key, $2 partition, $3 request id, $4 value, $6 lease */
+	const char *
+		plain; /* what it selects without one: $1 key, $2 partition, $3 request id, $4 value, $6 lease or TTL */
 	const char *operation; /* members of its operation */
 	const char *result;    /* what it selects of the transaction's answer t */
 };
@@ -257,9 +307,10 @@ static enum exit_status write_key(struct session *session, const struct argument
 
 	if (condition < 0)
 		return EXIT_NOT_DONE;
-	statement.query = (struct query){.values = {arguments->words[0], partition_of(arguments), id, value, NULL,
-												arguments->option[OPTION_LEASE]},
-									 .count = 6};
+	statement.query =
+		(struct query){.values = {arguments->words[0], partition_of(arguments), id, value, NULL,
+								  option_or(arguments, OPTION_LEASE, arguments->option[OPTION_TTL])},
+					   .count = 6};
 	if (condition == N_CONDITIONS)
 		text = format_text("SELECT %s", write->plain);
 	else
@@ -291,7 +342,10 @@ enum exit_status run_put(struct session *session, const struct arguments *argume
 									 TXN_REVISION};
 	static const struct write leased = {"@paxos_lease_put($6::bigint, $1, $4, $2, $3) AS revision",
 										"'op', 'put', 'value', $4, 'lease', $6::bigint", TXN_REVISION};
+	static const struct write expiring = {"@paxos_put($1, $4, $6::interval, $2, $3) AS revision",
+										  "'op', 'put', 'value', $4, 'ttl', $6::interval", TXN_REVISION};
 	const char *lease = arguments->option[OPTION_LEASE];
+	const char *ttl = arguments->option[OPTION_TTL];
 	bool is_binary = arguments->option[OPTION_BINARY] != NULL;
 	char *read = NULL;
 	const char *value;
@@ -303,6 +357,11 @@ enum exit_status run_put(struct session *session, const struct arguments *argume
 		complain("put requires a key and a value at the prompt or in a script");
 		return EXIT_NOT_DONE;
 	}
+	if (lease != NULL && ttl != NULL)
+	{
+		complain("--lease and --ttl cannot be used together");
+		return EXIT_NOT_DONE;
+	}
 	if (lease != NULL && !check_number(lease, "--lease"))
 		return EXIT_NOT_DONE;
 	if (arguments->count < 2 && (read = read_value(is_binary)) == NULL)
@@ -310,7 +369,11 @@ enum exit_status run_put(struct session *session, const struct arguments *argume
 	if (arguments->count == 2 && is_binary)
 		read = bytea_text(arguments->words[1], strlen(arguments->words[1]));
 	value = read != NULL ? read : arguments->words[1];
-	status = write_key(session, arguments, lease != NULL ? &leased : &put, value, &row);
+	status = write_key(session, arguments,
+					   lease != NULL ? &leased
+					   : ttl != NULL ? &expiring
+									 : &put,
+					   value, &row);
 	if (status == EXIT_DONE)
 		print_value(arguments, &session->connection, row);
 	PQclear(row);
@@ -371,12 +434,14 @@ enum exit_status run_increment(struct session *session, const struct arguments *
 {
 	struct statement increment = {.effect = EFFECT_WRITE};
 	const char *id = request_name(&increment, arguments);
+	const char *ttl = arguments->option[OPTION_TTL];
 
-	increment.query =
-		(struct query){.text = "SELECT @paxos_increment($1, $2::bigint, $3, $4) AS value",
-					   .values = {arguments->words[0], arguments->count > 1 ? arguments->words[1] : "1",
-								  partition_of(arguments), id},
-					   .count = 4};
+	increment.query = (struct query){
+		.text = ttl != NULL ? "SELECT @paxos_increment($1, $2::bigint, $3, $4, $5::interval) AS value"
+							: "SELECT @paxos_increment($1, $2::bigint, $3, $4) AS value",
+		.values = {arguments->words[0], arguments->count > 1 ? arguments->words[1] : "1",
+				   partition_of(arguments), id, ttl},
+		.count = 5};
 	return request_value(session, arguments, &increment);
 }
 

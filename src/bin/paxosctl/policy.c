@@ -1,5 +1,5 @@
 /*
- * policy.c - commands about privileges on keys and quotas.
+ * policy.c - commands about privileges on keys, quotas and the retention of history.
  */
 #include <string.h>
 
@@ -122,4 +122,33 @@ enum exit_status run_usage(struct session *session, const struct arguments *argu
 {
 	return list(session, arguments,
 				"SELECT partition, keys, bytes, max_keys, max_bytes FROM paxoskv.usage ORDER BY 1");
+}
+
+/* ---------------------------------------------------------------- histories */
+
+static enum exit_status change_history(struct session *session, const struct arguments *arguments,
+									   const char *retention)
+{
+	const struct query query = {
+		.text = "SELECT @paxos_keep_history($2, $3::interval, $4, pg_catalog.pg_size_bytes($5), $1)",
+		.values = {NULL, arguments->words[0], retention, partition_of(arguments),
+				   option_or(arguments, OPTION_MAX_BYTES, "64MB")},
+		.count = 5};
+
+	return change(session, arguments, query, NULL);
+}
+
+enum exit_status run_keep_history(struct session *session, const struct arguments *arguments)
+{
+	return change_history(session, arguments, arguments->words[1]);
+}
+
+enum exit_status run_drop_history(struct session *session, const struct arguments *arguments)
+{
+	return change_history(session, arguments, NULL);
+}
+
+enum exit_status run_histories(struct session *session, const struct arguments *arguments)
+{
+	return list(session, arguments, "SELECT * FROM paxoskv.histories ORDER BY 1, 2");
 }

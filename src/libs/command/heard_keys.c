@@ -4,7 +4,7 @@
 #include "libs/command/heard_keys.h"
 
 #include "base/crc32c.h"
-#include "libs/command/policy.h"
+#include "libs/command/shards.h"
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
@@ -17,22 +17,29 @@ uint32_t heard_keys_bucket(const char *partition, uint32_t partition_length, con
 	return crc32c(crc32c(0, partition, partition_length), key, key_length) % HEARD_KEYS_BUCKETS;
 }
 
-/* Returns false unless the operation changes at most the key that it names.  That also covers kinds that are added later. */
-static bool note_operation(struct heard_keys *keys, const struct operation *operation, uint64_t slot)
+/* Whether the operation changes at most the key that it names.  That is false for kinds that are added later. */
+static bool changes_only_its_key(const struct operation *operation)
 {
-	uint64_t *last;
-
 	/* A grant or a revoke can change the outcome of any read. */
 	if (operation_changes_policy(operation))
 		return false;
 	if (operation_is_of_tables(operation) || operation_type(operation)->family == FAMILY_STEPS)
 		return operation->value_kind != VALUE_SQL;
-	if (!operation_is_on_one_key(operation))
+	return operation_is_on_one_key(operation);
+}
+
+/* Returns false if the operation may change any key. */
+static bool note_operation(struct heard_keys *keys, const struct operation *operation, uint64_t slot)
+{
+	uint64_t *last;
+
+	if (!changes_only_its_key(operation))
 		return false;
+	if (!operation_is_on_one_key(operation) || !operation_type(operation)->writes)
+		return true;
 	last = &keys->slots[heard_keys_bucket(operation->partition, operation->partition_length, operation->key,
 										  operation->key_length)];
-	if (operation_type(operation)->writes)
-		*last = larger(*last, slot);
+	*last = larger(*last, slot);
 	return true;
 }
 
@@ -70,4 +77,47 @@ uint64_t heard_keys_index(const struct heard_keys *keys, const struct paxos_read
 	uint64_t slot = larger(keys->all_keys, keys->slots[bucket]);
 
 	return lease->in_log && keys->through == lease->index && slot < lease->index ? slot : lease->index;
+}
+
+/* ---------------------------------------------------------------- reads that pass a long delete */
+
+static bool starts_within(const struct key_range *range, const struct key_range *other)
+{
+	return key_range_contains(other, range->partition, range->partition_length, range->start,
+							  range->start_length);
+}
+
+static bool operation_may_change_keys(const struct operation *operation, const struct key_range *keys)
+{
+	char end[COMMAND_KEY_BYTES_MAX + 1];
+	struct key_range deleted;
+
+	if (is_own_key_with_prefix(operation, SHARD_PREFIX))
+		return true;
+	if ((operation_is_range_delete(operation) || operation_type(operation)->scope == SCOPE_PARTITION) &&
+		!is_internal_partition(operation->partition, operation->partition_length))
+	{
+		deleted = operation_range(operation, end);
+		return starts_within(keys, &deleted) || starts_within(&deleted, keys);
+	}
+	if (!changes_only_its_key(operation))
+		return true;
+	return operation_is_of_keys(operation) && operation_type(operation)->writes &&
+		   key_range_contains(keys, operation->partition, operation->partition_length, operation->key,
+							  operation->key_length);
+}
+
+bool entry_may_change_keys(const struct paxos_entry *entry, const struct key_range *keys)
+{
+	struct command_reader reader;
+	struct operation operation;
+	enum decode_result result;
+
+	if (command_open(&reader, entry) != DECODE_OK)
+		return reader.header.kind != ENTRY_NOOP && reader.header.kind != ENTRY_OPEN_SESSION &&
+			   reader.header.kind != ENTRY_FENCE;
+	while ((result = command_next(&reader, &operation)) == DECODE_OK)
+		if (operation_may_change_keys(&operation, keys))
+			return true;
+	return result != DECODE_END;
 }

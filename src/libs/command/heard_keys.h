@@ -8,6 +8,7 @@
 #ifndef PAXOSKV_COMMAND_HEARD_KEYS_H
 #define PAXOSKV_COMMAND_HEARD_KEYS_H
 
+#include "libs/command/operation.h"
 #include "paxos/paxos.h"
 
 #define HEARD_KEYS_BUCKETS 8192
@@ -29,5 +30,8 @@ void heard_keys_note(struct heard_keys *keys, const struct paxos_write *write);
 /* Returns the slot that a read under this lease must wait for, if it only reads a key of that bucket. */
 uint64_t heard_keys_index(const struct heard_keys *keys, const struct paxos_read_lease *lease,
 						  uint32_t bucket);
+
+/* R6: whether a read of these keys, which are a user's, could have another outcome after the entry than before it. */
+bool entry_may_change_keys(const struct paxos_entry *entry, const struct key_range *keys);
 
 #endif /* PAXOSKV_COMMAND_HEARD_KEYS_H */

@@ -51,7 +51,7 @@ static bool begin_here(RowScan *scan, const ShardRead *read)
 {
 	int n_columns;
 
-	(void) client_wait_for_read(scan->query.level);
+	shard_wait_for_read(read);
 	scan->table = store_open_table("kv");
 	scan->index = index_open(RelationGetReplicaIndex(scan->table), AccessShareLock);
 	if (!shard_push_snapshot(read))

@@ -119,7 +119,7 @@ static bool read_own_write(KeyRead *read, const OwnWrite *write)
 }
 
 /* Waits for what the level must see, and reads the row in the shard that owns it.  Returns false if there is no such key. */
-static bool read_key(KeyRead *read, ReadLevel level)
+static bool read_key(FunctionCallInfo fcinfo, KeyRead *read, ReadLevel level)
 {
 	ShardRead wanted = {.span.partition = {read->partition.data, read->partition.length},
 						.keys = &read->key,
@@ -134,7 +134,8 @@ static bool read_key(KeyRead *read, ReadLevel level)
 	{
 		Relation table;
 
-		client_wait_for_key(level, read->partition, read->key);
+		client_wait_for_key(level, read->partition, read->key,
+							fcinfo->flinfo != NULL ? fcinfo->flinfo->fn_mcxt : NULL);
 		table = store_open_table("kv");
 		if ((is_here = shard_push_snapshot(&wanted)))
 		{
@@ -153,10 +154,10 @@ static bool read_key(KeyRead *read, ReadLevel level)
 	return read->found;
 }
 
-/* A read under a lease has not waited for the partition's other keys. */
+/* A read under a lease, or during a long delete, has not waited for the partition's other keys. */
 static void notice_empty_partition(TextArgument partition)
 {
-	if (!client_lags_behind_lease())
+	if (!client_may_lag())
 		sql_notice_empty_partition(partition, "key, partition, consistency");
 }
 
@@ -170,7 +171,8 @@ Datum paxos_get(PG_FUNCTION_ARGS)
 	bool is_null;
 
 	sql_check_key(partition, key);
-	if (!read_key(&(KeyRead){partition, key, columns, lengthof(columns), &value, &is_null, false, NULL},
+	if (!read_key(fcinfo,
+				  &(KeyRead){partition, key, columns, lengthof(columns), &value, &is_null, false, NULL},
 				  level))
 	{
 		notice_empty_partition(partition);
@@ -226,7 +228,8 @@ Datum paxos_get_row(PG_FUNCTION_ARGS)
 	values = palloc0(result->setDesc->natts * sizeof(Datum));
 	nulls = palloc(result->setDesc->natts * sizeof(bool));
 	memset(nulls, true, result->setDesc->natts * sizeof(bool));
-	if (read_key(&(KeyRead){partition, key, key_value_columns, KEY_VALUE_COLUMNS, values, nulls, false, NULL},
+	if (read_key(fcinfo,
+				 &(KeyRead){partition, key, key_value_columns, KEY_VALUE_COLUMNS, values, nulls, false, NULL},
 				 level))
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	else
@@ -254,7 +257,7 @@ static bool read_expiry_here(void *argument)
 	bool is_null;
 	bool is_here;
 
-	client_wait_for_key(read->wanted.level, read->partition, read->key);
+	client_wait_for_key(read->wanted.level, read->partition, read->key, NULL);
 	table = store_open_table("kv");
 	if ((is_here = shard_push_snapshot(&read->wanted)))
 	{

@@ -383,7 +383,7 @@ static void set_amount(struct operation *operation, const Element *element)
 	sql_operation_set_value(operation, (TextArgument){amount, (uint32) strlen(amount)});
 }
 
-/* A number counts seconds, and a string is an interval. */
+/* A number counts seconds, and a string is an interval or "keep". */
 static void set_ttl(struct operation *operation, Element *element)
 {
 	ErrorContextCallback context = {error_context_stack, element_context, element};
@@ -394,9 +394,12 @@ static void set_ttl(struct operation *operation, Element *element)
 	if (!operation_type(operation)->stores || element->given[MEMBER_LEASE])
 		invalid(path_of(element, "ttl"), "Only an increment, or a put without a lease, can have a TTL.");
 	if (ttl->type != jbvNumeric && ttl->type != jbvString)
-		invalid(path_of(element, "ttl"), "It must be a number of seconds, or an interval such as \"5 min\".");
+		invalid(path_of(element, "ttl"),
+				"It must be a number of seconds, an interval such as \"5 min\", or \"keep\".");
 	error_context_stack = &context;
-	if (ttl->type == jbvNumeric)
+	if (ttl->type == jbvString && compare_bytes(ttl->val.string.val, ttl->val.string.len, "keep", 4) == 0)
+		operation->keeps_ttl = true;
+	else if (ttl->type == jbvNumeric)
 		operation->ttl_ms = sql_checked_ttl(
 			1000 * DatumGetFloat8(DirectFunctionCall1(numeric_float8, NumericGetDatum(ttl->val.numeric))));
 	else

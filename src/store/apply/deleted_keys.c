@@ -8,9 +8,14 @@
 
 #include "store/apply/deleted_keys.h"
 #include "store/shared/absent_cache.h"
+#include "store/shared/injection.h"
+#include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
 #define PLACES 4096
+
+/* Deleting these takes a few milliseconds. */
+#define LONG_DELETE_KEYS 2000
 
 typedef struct DeletedKey
 {
@@ -80,4 +85,16 @@ void deleted_forget_all(void)
 	absent_forget_all();
 	for (uint32 place = 0; place < PLACES; place++)
 		forget(place);
+}
+
+void deleted_note_progress(int64 n_keys)
+{
+	uint64 next = pg_atomic_read_u64(&paxos_shared->applied_slot) + 1;
+
+	if (n_keys < LONG_DELETE_KEYS || !am_apply_worker() ||
+		pg_atomic_read_u64(&paxos_shared->long_delete_slot) == next)
+		return;
+	pg_atomic_write_u64(&paxos_shared->long_delete_slot, next);
+	ConditionVariableBroadcast(&paxos_shared->applied_cv);
+	injection_point("long_delete");
 }

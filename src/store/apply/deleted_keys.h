@@ -24,4 +24,7 @@ extern void deleted_forget_all(void);
 /* Called by hooks.c. */
 extern void deleted_xact_event(XactEvent event);
 
+/* R6: a range delete or a clear calls this with its count so far.  Once that is large, readers of other keys stop waiting for the batch. */
+extern void deleted_note_progress(int64 n_keys);
+
 #endif /* PAXOSKV_APPLY_DELETED_KEYS_H */

@@ -8,6 +8,7 @@
 #include "access/xact.h"
 #include "utils/memutils.h"
 
+#include "store/apply/deleted_keys.h"
 #include "store/apply/events.h"
 #include "store/apply/fold.h"
 #include "store/apply/history.h"
@@ -460,7 +461,7 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 					   scan.value_length);
 		row->stored = row->exists = row->counted = false;
 		fold->state->hash = state_hash_subtract(fold->state->hash, kv_hash_of(scan.columns[KV_HASH - 1]));
-		deleted.keys++;
+		deleted_note_progress(++deleted.keys);
 		deleted.bytes += (int64) scan.key_length + scan.value_length;
 		if (is_purge && deleted.keys == SHARD_PURGE_KEYS)
 			fold->purged_key = (Value){pnstrdup(scan.key, scan.key_length), scan.key_length, NULL};

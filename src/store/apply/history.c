@@ -7,6 +7,7 @@
 
 #include "utils/memutils.h"
 
+#include "store/apply/deleted_keys.h"
 #include "store/apply/history.h"
 #include "store/apply/policy.h"
 #include "store/shared/shmem.h"
@@ -33,7 +34,7 @@ static void record(Fold *fold, const ApplyEntry *entry, const struct entry_heade
 	change.role_tag = header->role_tag;
 	/* The changes that a restore makes have no time. */
 	change.changed_at_us = header->origin_time_us != 0 ? header->origin_time_us : change.before.written_at_us;
-	put = history_record(kept->keys.partition, kept->keys.partition_length, &change);
+	put = history_put_of_change(kept->keys.partition, kept->keys.partition_length, &change);
 	fold_add_row(fold, &put,
 				 (struct key_state){.exists = true,
 									.revision = change.revision,
@@ -89,7 +90,7 @@ void history_record_range(Fold *fold, const ApplyEntry *entry, const struct entr
 		fold_write_rows(fold);
 		fold_open_table(fold);
 		kv_scan_begin(&scan, &keys, NULL);
-		while (kv_scan_next(&scan))
+		for (int64 n = 0; kv_scan_next(&scan); deleted_note_progress(++n))
 			record(
 				fold, entry, header, kept,
 				(KeyChange){.key = scan.key, .key_length = scan.key_length, .before = kv_scan_state(&scan)});

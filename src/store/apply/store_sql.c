@@ -8,7 +8,7 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#include "store/apply/apply.h"
+#include "store/apply/deleted_keys.h"
 #include "store/catalog/kv_scan.h"
 #include "libs/command/partitions.h"
 #include "paxos/formation.h"
@@ -163,6 +163,7 @@ int64 store_clear(StoreClear what, const char *partition, uint32 partition_lengt
 		SPI_cursor_fetch(portal, true, CLEAR_FETCH);
 		if (SPI_processed == 0)
 			break;
+		deleted_note_progress(removed + (int64) SPI_processed);
 		for (uint64 i = 0; i < SPI_processed; i++)
 			*sum = state_hash_add(*sum, kv_hash_of(column(i, 2)));
 		store_delete_found("kv");

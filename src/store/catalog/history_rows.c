@@ -170,7 +170,8 @@ KeyRange history_records_range(const KeyRange *keys)
 	return rows_between(start->data, (uint32) start->len, end->data, (uint32) end->len);
 }
 
-struct operation history_record(const char *partition, uint32 partition_length, const KeyChange *change)
+struct operation history_put_of_change(const char *partition, uint32 partition_length,
+									   const KeyChange *change)
 {
 	StringInfo name = escaped_name(partition, partition_length, change->key, change->key_length);
 	struct key_state before = change->before.exists ? change->before : (struct key_state){.value = ""};

@@ -76,8 +76,8 @@ typedef struct KeyChange
 } KeyChange;
 
 /* Returns the put of a change's record. */
-extern struct operation history_record(const char *partition, uint32 partition_length,
-									   const KeyChange *change);
+extern struct operation history_put_of_change(const char *partition, uint32 partition_length,
+											  const KeyChange *change);
 /* Returns how many leading bytes of a record's name stand for its key. */
 extern uint32 history_key_bytes(uint32 name_length);
 

@@ -105,10 +105,27 @@ extern uint64 client_wait_for_read(ReadLevel level);
 extern bool client_try_sync(uint64 deadline);
 /* Waits, for at most a second, until the applied slot covers all that this node has committed as the primary (M45).  Never fails. */
 extern void client_await_early_commits(void);
-/* The same for a read of one key.  Under a read lease, that need not wait for writes to other keys (Q9). */
-extern void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key);
-/* Whether this node has a read lease, and has heard of writes that it has not applied yet. */
-extern bool client_lags_behind_lease(void);
+
+/* R7: a call of the executor, whose gets share a read index. */
+typedef struct QueryRun
+{
+	MemoryContext memory; /* of its plan's expressions */
+	uint64 read_index;    /* 0 until there is one */
+	uint64 commands;      /* client_commands_applied() at that time */
+} QueryRun;
+
+/* The innermost one, or NULL.  It is set by hooks.c. */
+extern QueryRun *query_run;
+
+/*
+ * As client_wait_for_read(), for a read of one key, which need not wait for all writes to other keys (Q9, R6).  "call_site" is the
+ * fn_mcxt of the SQL function that reads, or NULL.
+ */
+extern void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key,
+								MemoryContext call_site);
+extern void client_wait_for_range(ReadLevel level, const struct key_range *keys);
+/* Whether a read of one key may have been served before writes to other keys were applied. */
+extern bool client_may_lag(void);
 
 /* One entry of the log; bytes are palloc'd. */
 typedef struct ClientLogEntry

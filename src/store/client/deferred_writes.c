@@ -381,7 +381,8 @@ static void defer_outcome(const struct operation *operation, const struct key_st
 							.value = state->value,
 							.value_length = state->value_length,
 							.ttl_ms = operation->ttl_ms,
-							.keeps_ttl = operation_type(operation)->computes && state->expiry.ttl_ms != 0});
+							.keeps_ttl = operation->keeps_ttl ||
+										 (operation_type(operation)->computes && state->expiry.ttl_ms != 0)});
 	see_write(joined.n - 1);
 }
 

@@ -6,6 +6,7 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 
+#include "base/bytes.h"
 #include "store/client/call_stats.h"
 #include "store/client/client.h"
 #include "store/client/request.h"
@@ -16,9 +17,56 @@
 /* The names of the extension's own partitions begin with this. */
 #define OWN_PARTITIONS "paxoskv:"
 #define EARLY_COMMITS_WAIT_MS 250
+/* R6: each read fetches the entries that it passes, so it must not burden the consensus worker with a large backlog. */
+#define PASSED_BYTES_MAX (1 << 20)
 
-/* Waits until this node's applied slot or revision has reached that value, unless apply stops first.  Returns false at the deadline. */
-static bool await_applied(pg_atomic_uint64 *applied, uint64 value, uint64 deadline)
+QueryRun *query_run = NULL;
+
+/* What a read has to see. */
+typedef struct Wanted
+{
+	ReadLevel level;
+	uint32 bucket;                /* of heard_keys.h, or ANY_KEY */
+	const struct key_range *keys; /* NULL unless it only reads these keys of a user */
+	QueryRun *run;                /* NULL unless it may share that one's read index */
+} Wanted;
+
+static bool is_in_long_delete(void)
+{
+	return pg_atomic_read_u64(&paxos_shared->long_delete_slot) ==
+		   pg_atomic_read_u64(&paxos_shared->applied_slot) + 1;
+}
+
+/* R6: whether the keys are the same in every state from the applied one through that slot. */
+static bool are_unchanged_through(const struct key_range *keys, uint64 last)
+{
+	uint64 slot = pg_atomic_read_u64(&paxos_shared->applied_slot) + 1;
+	StringInfoData entries;
+	bool are_unchanged = true;
+	int at = 0;
+
+	initStringInfo(&entries);
+	for (; are_unchanged && slot <= last; slot++)
+	{
+		struct paxos_entry entry;
+
+		if (at == entries.len &&
+			(at > PASSED_BYTES_MAX || client_read_entries(slot, &entries) != slot || at == entries.len))
+			break;
+		entry = (struct paxos_entry){(const uint8 *) entries.data + at + 4,
+									 get_u32((const uint8 *) entries.data + at)};
+		are_unchanged = !entry_may_change_keys(&entry, keys);
+		at += 4 + (int) entry.length;
+	}
+	pfree(entries.data);
+	return are_unchanged && slot > last;
+}
+
+/*
+ * Waits until this node's applied slot or revision has reached that value, unless apply stops first.  Returns false at the deadline, and
+ * also during a long delete if "stops_for_delete" is set.
+ */
+static bool await_applied(pg_atomic_uint64 *applied, uint64 value, uint64 deadline, bool stops_for_delete)
 {
 	PaxosShared *shared = paxos_shared;
 	long left = 1;
@@ -38,7 +86,7 @@ static bool await_applied(pg_atomic_uint64 *applied, uint64 value, uint64 deadli
 			ConditionVariableCancelSleep();
 			client_refuse(REFUSED_READ, admission);
 		}
-		if ((left = request_time_left(deadline)) <= 0)
+		if ((left = stops_for_delete && is_in_long_delete() ? 0 : request_time_left(deadline)) <= 0)
 			break;
 		(void) ConditionVariableTimedSleep(&shared->applied_cv, left, compat_wait_event("PaxoskvApplied"));
 	}
@@ -49,7 +97,7 @@ static bool await_applied(pg_atomic_uint64 *applied, uint64 value, uint64 deadli
 /* Returns the value reached. */
 static uint64 wait_applied(pg_atomic_uint64 *applied, uint64 value, uint64 deadline)
 {
-	if (!await_applied(applied, value, deadline))
+	if (!await_applied(applied, value, deadline, false))
 		client_refuse_not_applied(value, pg_atomic_read_u64(applied));
 	return pg_atomic_read_u64(applied);
 }
@@ -69,7 +117,7 @@ static bool read_under_lease(uint32 bucket)
 		return false;
 	return index <= pg_atomic_read_u64(&paxos_shared->applied_slot) ||
 		   await_applied(&paxos_shared->applied_slot, index,
-						 clock_ms() + Min(paxoskv_heartbeat_interval, paxoskv_commit_timeout / 2));
+						 clock_ms() + Min(paxoskv_heartbeat_interval, paxoskv_commit_timeout / 2), true);
 }
 
 /* C10: what it shows is of another day, and never gets newer. */
@@ -85,11 +133,28 @@ static void notice_removed(void)
 							   (unsigned long long) pg_atomic_read_u64(&paxos_shared->applied_slot))));
 }
 
-static uint64 wait_for_read(Call *call, ReadLevel level, uint32 bucket)
+/* R7: a command of this session may have taken a lock, after which it has to see what the previous holder wrote. */
+static uint64 find_read_index(const Wanted *wanted, uint64 deadline)
 {
-	uint64 deadline;
+	QueryRun *run = wanted->run;
+	uint64 index;
 
-	if (level == READ_LOCAL)
+	if (run != NULL && run->read_index != 0 && run->commands == client_commands_applied())
+		return run->read_index;
+	index = request_slot(REQUEST_READ, wanted->level == READ_LEADER, deadline);
+	if (run != NULL)
+		*run = (QueryRun){run->memory, index, client_commands_applied()};
+	return index;
+}
+
+static uint64 wait_for_read(Call *call, const Wanted *wanted)
+{
+	pg_atomic_uint64 *applied = &paxos_shared->applied_slot;
+	bool is_sole_voter;
+	uint64 deadline;
+	uint64 index;
+
+	if (wanted->level == READ_LOCAL)
 	{
 		request_check_not_restoring();
 		notice_removed();
@@ -98,14 +163,19 @@ static uint64 wait_for_read(Call *call, ReadLevel level, uint32 bucket)
 	client_require_primary();
 	request_check_not_diverged(REQUEST_READ, false);
 	request_check_admission(REQUEST_READ, false);
-	if (level == READ_LINEARIZABLE && read_under_lease(bucket))
+	is_sole_voter = read_lease_find_sole_index(&index);
+	if (!is_sole_voter && wanted->level == READ_LINEARIZABLE && read_under_lease(wanted->bucket))
 	{
 		call->kind = CALL_READ_LEASE;
 		return pg_atomic_read_u64(&paxos_shared->applied_slot);
 	}
 	deadline = request_deadline();
-	return wait_applied(&paxos_shared->applied_slot,
-						request_slot(REQUEST_READ, level == READ_LEADER, deadline), deadline);
+	if (!is_sole_voter)
+		index = find_read_index(wanted, deadline);
+	if (wanted->keys != NULL && !await_applied(applied, index, deadline, true) && is_in_long_delete() &&
+		are_unchanged_through(wanted->keys, index))
+		return pg_atomic_read_u64(applied);
+	return wait_applied(applied, index, deadline);
 }
 
 static uint64 wait_for_value(pg_atomic_uint64 *applied, uint64 value)
@@ -119,7 +189,7 @@ static uint64 wait_for_value(pg_atomic_uint64 *applied, uint64 value)
 }
 
 /* Either, counted with the time that it took. */
-static uint64 wait_counted(CallKind kind, ReadLevel level, uint32 bucket, uint64 value, bool is_revision)
+static uint64 wait_counted(CallKind kind, const Wanted *wanted, uint64 value, bool is_revision)
 {
 	Call call;
 	uint64 reached = 0;
@@ -132,7 +202,7 @@ static uint64 wait_counted(CallKind kind, ReadLevel level, uint32 bucket, uint64
 		reached = kind == CALL_WAIT ? wait_for_value(is_revision ? &paxos_shared->applied_revision
 																 : &paxos_shared->applied_slot,
 													 value)
-									: wait_for_read(&call, level, bucket);
+									: wait_for_read(&call, wanted);
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
 	call_done(&call);
@@ -148,25 +218,55 @@ static CallKind kind_of(ReadLevel level)
 
 uint64 client_wait_for_read(ReadLevel level)
 {
-	return wait_counted(kind_of(level), level, ANY_KEY, 0, false);
+	return wait_counted(kind_of(level), &(Wanted){.level = level, .bucket = ANY_KEY}, 0, false);
 }
 
-void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key)
+/* Apply writes some of the extension's own keys without a command that names them. */
+static bool is_users_partition(const char *partition, uint32 length)
 {
-	uint32 bucket = ANY_KEY;
-
-	/* Apply writes some of the extension's own keys without a command that names them. */
-	if (paxoskv_read_lease != 0 && !(partition.length >= strlen(OWN_PARTITIONS) &&
-									 memcmp(partition.data, OWN_PARTITIONS, strlen(OWN_PARTITIONS)) == 0))
-		bucket = heard_keys_bucket(partition.data, partition.length, key.data, key.length);
-	(void) wait_counted(kind_of(level), level, bucket, 0, false);
+	return length < strlen(OWN_PARTITIONS) || memcmp(partition, OWN_PARTITIONS, strlen(OWN_PARTITIONS)) != 0;
 }
 
-bool client_lags_behind_lease(void)
+/* With shards, a statement's other gets may go elsewhere, and be later. */
+static bool may_share_index(ReadLevel level, MemoryContext call_site)
+{
+	return query_run != NULL && query_run->memory == call_site && level == READ_LINEARIZABLE &&
+		   paxos_shared != NULL && pg_atomic_read_u32(&paxos_shared->shards.use) == SHARDS_ABSENT;
+}
+
+void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key, MemoryContext call_site)
+{
+	char end[COMMAND_KEY_BYTES_MAX + 1];
+	struct key_range keys = {partition.data, partition.length, key.data, key.length, end, key.length + 1};
+	Wanted wanted = {
+		.level = level, .bucket = ANY_KEY, .run = may_share_index(level, call_site) ? query_run : NULL};
+
+	if (is_users_partition(partition.data, partition.length) && key.length < sizeof(end))
+	{
+		memcpy(end, key.data, key.length);
+		end[key.length] = '\1';
+		wanted.keys = &keys;
+		if (paxoskv_read_lease != 0)
+			wanted.bucket = heard_keys_bucket(partition.data, partition.length, key.data, key.length);
+	}
+	(void) wait_counted(kind_of(level), &wanted, 0, false);
+}
+
+void client_wait_for_range(ReadLevel level, const struct key_range *keys)
+{
+	Wanted wanted = {.level = level,
+					 .bucket = ANY_KEY,
+					 .keys = is_users_partition(keys->partition, keys->partition_length) ? keys : NULL};
+
+	(void) wait_counted(kind_of(level), &wanted, 0, false);
+}
+
+bool client_may_lag(void)
 {
 	uint64 index;
 
-	return read_lease_find_index(ANY_KEY, &index) && index > pg_atomic_read_u64(&paxos_shared->applied_slot);
+	return is_in_long_delete() || (paxoskv_read_lease != 0 && read_lease_find_index(ANY_KEY, &index) &&
+								   index > pg_atomic_read_u64(&paxos_shared->applied_slot));
 }
 
 bool client_try_sync(uint64 deadline)
@@ -187,7 +287,7 @@ bool client_try_sync(uint64 deadline)
 	slot = request->slot;
 	request_release(0, PointerGetDatum(request));
 	RESUME_INTERRUPTS();
-	return is_answered && await_applied(&paxos_shared->applied_slot, slot, deadline);
+	return is_answered && await_applied(&paxos_shared->applied_slot, slot, deadline, false);
 }
 
 /* If apply is stuck, a session waits only once. */
@@ -209,12 +309,12 @@ void client_await_early_commits(void)
 
 uint64 client_wait_for_applied(uint64 slot)
 {
-	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, ANY_KEY, slot, false);
+	return wait_counted(CALL_WAIT, NULL, slot, false);
 }
 
 uint64 client_wait_for_revision(uint64 revision)
 {
-	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, ANY_KEY, revision, true);
+	return wait_counted(CALL_WAIT, NULL, revision, true);
 }
 
 uint64 client_applied_revision(void)

@@ -12,6 +12,8 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_operator.h"
 #include "executor/executor.h"
 #include "funcapi.h"
 #include "nodes/bitmapset.h"
@@ -302,6 +304,26 @@ static Plan *plan_row_scan(PlannerInfo *root, RelOptInfo *relation, CustomPath *
 
 static const CustomPathMethods path_methods = {.CustomName = "paxoskv rows", .PlanCustomPath = plan_row_scan};
 
+/* The rows come in bytewise order, so a query that asks for that needs no sort, and its LIMIT ends the scan early. */
+static List *useful_order(PlannerInfo *root, RelOptInfo *relation)
+{
+	Node *sorted;
+	SortGroupClause *first;
+
+	if (root->parse->sortClause == NIL || bms_membership(root->all_baserels) != BMS_SINGLETON)
+		return NIL;
+	first = linitial(root->parse->sortClause);
+	sorted = get_sortgroupclause_expr(first, root->processed_tlist);
+	if (first->sortop != TextLessOperator || exprCollation(sorted) != C_COLLATION_OID)
+		return NIL;
+	if (IsA(sorted, RelabelType))
+		sorted = (Node *) ((RelabelType *) sorted)->arg;
+	if (!IsA(sorted, Var) || ((Var *) sorted)->varno != (int) relation->relid ||
+		((Var *) sorted)->varattno != KV_KEY)
+		return NIL;
+	return make_pathkeys_for_sortclauses(root, list_make1(first), root->processed_tlist);
+}
+
 void range_scan_replace_path(PlannerInfo *root, RelOptInfo *relation, RangeTblEntry *entry)
 {
 	int function = plannable_function(root, entry);
@@ -317,6 +339,7 @@ void range_scan_replace_path(PlannerInfo *root, RelOptInfo *relation, RangeTblEn
 	path->path = *usual;
 	path->path.type = T_CustomPath;
 	path->path.pathtype = T_CustomScan;
+	path->path.pathkeys = useful_order(root, relation);
 	path->flags = CUSTOMPATH_SUPPORT_PROJECTION;
 	path->custom_private = list_make1_int(function);
 	path->methods = &path_methods;

@@ -100,6 +100,26 @@ static bool waits_for_old_intent(const ShardRead *read, uint64 first_slot)
 	return guard_read(&shard, read) == SHARD_BUSY;
 }
 
+/* A list of keys counts as the range from its first to its last. */
+void shard_wait_for_read(const ShardRead *read)
+{
+	KeyRange keys = shard_key_range(&read->span);
+
+	for (int i = 0; i < read->n_keys; i++)
+	{
+		KeyRange one =
+			key_range_of_key(keys.partition, keys.partition_length, read->keys[i].data, read->keys[i].length);
+
+		if (i == 0 || compare_bytes(one.start, one.start_length, keys.start, keys.start_length) < 0)
+			keys = (KeyRange){one.partition, one.partition_length, one.start, one.start_length,
+							  keys.end,      keys.end_length};
+		if (i == 0 || compare_bytes(one.end, one.end_length, keys.end, keys.end_length) > 0)
+			keys = (KeyRange){one.partition, one.partition_length, keys.start, keys.start_length,
+							  one.end,       one.end_length};
+	}
+	client_wait_for_range(read->level, &keys);
+}
+
 bool shard_push_snapshot(const ShardRead *read)
 {
 	enum shard_verdict verdict = try_snapshot(read);
@@ -235,9 +255,9 @@ void shard_serve_read(struct shard_reader *arguments, ShardReply *reply)
 
 	if (read.n_keys == 1)
 		client_wait_for_key(read.level, (TextArgument){read.span.partition.data, read.span.partition.length},
-							read.keys[0]);
+							read.keys[0], NULL);
 	else
-		(void) client_wait_for_read(read.level);
+		shard_wait_for_read(&read);
 	table = store_open_table("kv");
 	if ((is_here = shard_push_snapshot(&read)))
 	{

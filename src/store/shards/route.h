@@ -87,6 +87,8 @@ typedef void (*ShardRowReceiver)(const ShardKeyValue *row, void *argument);
 
 /* Returns false if the keys seem to be in other shards, so that the read need not wait for this one. */
 extern bool shard_read_seems_local(const ShardRead *read);
+/* Waits until this node has applied what the read must see of its keys. */
+extern void shard_wait_for_read(const ShardRead *read);
 /*
  * N2: after the read's wait, pushes a snapshot that has its rows, and no intent that may write them.  Returns false, and pushes
  * nothing, if this shard does not own them all.  Without shards, it just pushes the latest snapshot.

@@ -22,8 +22,9 @@ typedef struct PolicyBoard
 {
 	/* A PolicyUse.  Whichever worker writes the table leaves POLICY_ABSENT before it commits a policy. */
 	pg_atomic_uint32 use;
+	/* The size of the records of history that apply has written since the server started. */
+	pg_atomic_uint64 history_bytes;
 	/* Written by apply, and only ever raised (X7). */
-	pg_atomic_uint64 history_bytes; /* of the records that apply has written since the server started */
 	pg_atomic_uint32 cluster_version;
 	/* Written by the consensus worker: no entry that apply has yet to apply, through this slot, changes the policy (V6). */
 	pg_atomic_uint64 unchanged_through;

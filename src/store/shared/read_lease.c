@@ -74,7 +74,8 @@ void read_lease_ask(void)
 		pg_atomic_write_u32(&shared->has_readers, 1);
 }
 
-bool read_lease_find_index(uint32 bucket, uint64 *index)
+/* Returns the end of the lease, or 0. */
+static uint64 find_index(uint32 bucket, uint64 *index)
 {
 	for (int i = 0; i < ATTEMPTS; i++)
 	{
@@ -86,8 +87,20 @@ bool read_lease_find_index(uint32 bucket, uint64 *index)
 		*index = bucket == ANY_KEY ? lease.index : heard_keys_index(&shared->keys, &lease, bucket);
 		pg_read_barrier();
 		if (version % 2 == 0 && version == pg_atomic_read_u32(&shared->version))
-			return lease.until_ms != 0 && boot_clock_ms() < lease.until_ms;
+			return lease.until_ms;
 		SPIN_DELAY();
 	}
-	return false;
+	return 0;
+}
+
+bool read_lease_find_index(uint32 bucket, uint64 *index)
+{
+	uint64 until_ms = find_index(bucket, index);
+
+	return until_ms != 0 && boot_clock_ms() < until_ms;
+}
+
+bool read_lease_find_sole_index(uint64 *index)
+{
+	return find_index(ANY_KEY, index) == PG_UINT64_MAX;
 }

@@ -38,5 +38,7 @@ extern bool read_lease_take_readers(void);
 extern void read_lease_ask(void);
 /* Finds the slot that a linearizable read must wait for.  Returns false if the node has no valid lease. */
 extern bool read_lease_find_index(uint32 bucket, uint64 *index);
+/* Q10: the same for the only voter of its cluster, whose slot is certain to be chosen. */
+extern bool read_lease_find_sole_index(uint64 *index);
 
 #endif /* PAXOSKV_SHARED_READ_LEASE_H */

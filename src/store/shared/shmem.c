@@ -138,6 +138,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u32(&shared->apply_procno, (uint32) NO_PROC);
 	pg_atomic_init_u32(&shared->admission, ADMIT_STARTING);
 	pg_atomic_init_u64(&shared->chosen_slot, 0);
+	pg_atomic_init_u64(&shared->long_delete_slot, 0);
 	pg_atomic_init_u64(&shared->log_bytes, 0);
 	pg_atomic_init_u64(&shared->commands, 0);
 	pg_atomic_init_u64(&shared->syncs, 0);

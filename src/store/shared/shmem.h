@@ -307,6 +307,9 @@ typedef struct PaxosShared
 	TimestampTz fatal_exits[FATAL_EXITS_KEPT];
 	char fatal_reason[512]; /* of the last one */
 
+	/* R6, written by apply: while this is one above the applied slot, the current batch is deleting many keys. */
+	pg_atomic_uint64 long_delete_slot;
+
 	StateBoard state;
 	MembersBoard members;
 	SnapshotShared snapshot;

@@ -69,6 +69,7 @@ $cluster->query(
 	CREATE TABLE desks (id int PRIMARY KEY, owner bigint REFERENCES staff);
 	CREATE TABLE gone (id int PRIMARY KEY)});
 $cluster->query($primary, q{SELECT paxos_put(k, 'old') FROM unnest(ARRAY['a/1', 'a/2', 'a/3', 'b/1']) AS k});
+$cluster->query($primary, q{SELECT paxos_put('lasting', 1, 'codes'), paxos_put('expiring', 1, partition => 'codes', ttl => '400 days')});
 my %before = map { $_ => $cluster->as_app(rows_of($_)) } q{"it's"}, 'dropped';
 is(($ctl->run('backup', $file))[0], 0, 'a backup');
 
@@ -103,6 +104,10 @@ my $keys = q{SELECT string_agg(key || '=' || value, ' ' ORDER BY key) FROM paxos
 
 like(restore('--prefix', 'a/'), qr{^0 restored the keys.*1 to insert, 1 to update, 1 to delete}s, 'a prefix');
 is($cluster->query(1, $keys), 'a/1=old a/2=old a/3=leased b/1=new', '... is restored, except for leased keys');
+$cluster->query($primary, "SELECT paxos_clear('codes')");
+like(restore('--partition', 'codes'), qr{^0 restored the keys.*2 to insert}s, 'keys with and without a TTL');
+is($cluster->query($primary, q{SELECT paxos_ttl('lasting', 'codes') IS NULL,
+	paxos_ttl('expiring', 'codes') BETWEEN '399 days' AND '401 days'}), 't|t', '... are restored as such');
 
 $cluster->query(
 	$primary, q{

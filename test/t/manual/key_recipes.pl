@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use List::Util qw(sum0);
 use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -78,12 +79,41 @@ $cluster->wait_for('it to be off elsewhere', sub { $cluster->query(1, "SELECT is
 
 # ---------------------------------------------------------------- sessions
 
-my $lease = $cluster->query(1, "SELECT paxos_lease('30 min')");
-my ($session) = $recipes =~ /^## Login sessions\n(.*?)^## /ms;
-my @statements = $session =~ /^    (SELECT .*?);/mg;
-is(join(' ', map { $cluster->query(2, s/:lease\b/$lease/r) =~ s/^\d+$/a revision/r =~ s/^00:29:5.*/half an hour/r } @statements),
-	'a revision alice half an hour t', 'a session is known to all, is kept alive and ends');
-same("SELECT paxos_get('sessions/dGhlIGNvb2tpZQ') IS NULL", 't', '... and is gone', 3);
+sub statements_of
+{
+	my ($section) = $recipes =~ /^## $_[0]\n(.*?)(?=^## |\z)/ms;
+	return $section =~ /^    (SELECT .*?);/msg;
+}
+
+my ($login, $request, $logout) = statements_of('Login sessions');
+$cluster->query(1, $login =~ s/30 min/1 min/r);
+same("$request; SELECT paxos_ttl('sessions/dGhlIGNvb2tpZQ') > '20 min'", "alice\nt", 'a session is known to all, and each request prolongs it', 2);
+same("$logout; $request", 't', '... until the logout', 3);
+
+# ---------------------------------------------------------------- a rate limit
+
+my ($limit) = map { s/1 min/1 hour/r } statements_of('Rate limits');
+@answers = $cluster->at_once(("SELECT count(*) FILTER (WHERE is_admitted) FROM ($limit FROM generate_series(1, 20)) AS calls") x 6);
+is(sum0(map { $_->{value} } @answers), 100, 'six clients are admitted a hundred times together');
+
+# ---------------------------------------------------------------- an import
+
+my ($import) = $recipes =~ /^(    \\set export .*?;)$/ms;
+my $file = PostgreSQL::Test::Utils::tempdir() . '/export.json';
+for ([ etcd => '{"header": {}, "kvs": [{"key": "aW4vYQ==", "value": "w6knXA=="}, {"key": "aW4vYg=="}, {"key": "aW4vYw==", "lease": 7}], "count": 3}' ],
+	[ Consul => qq{[\r\n\t{"key": "in/a", "flags": 0, "value": "w6knXA=="},\r\n\t{"key": "in/b", "flags": 0, "value": ""}\r\n]\r\n} ])
+{
+	my ($name, $export) = @$_;
+	PaxosKV::Cluster::write_lines($file, $export);
+	$cluster->node(1)->safe_psql('postgres', "SELECT paxos_delete_prefix('in/');\n" . $import =~ s/export\.json/$file/r);
+	same("SELECT key, encode(convert_to(value, 'UTF8'), 'hex') FROM paxos_prefix('in/')", "in/a|c3a9275c\nin/b|", "an export of $name is imported");
+}
+
+# ---------------------------------------------------------------- docs/using/history.md
+
+my @examples = slurp_file("$ENV{TESTDIR}/docs/using/history.md") =~ /^    (.*)/mg;
+like($cluster->node(2)->safe_psql('postgres', join "\n", @examples), qr/\|put\|10\|.*\|put\|0\|.*^10\nconfig\/limit\|10$/ms, 'the examples of the history');
+same("SELECT key, value FROM paxos_prefix('config/')", 'config/limit|10', '... undo the change');
 
 $cluster->wait_until_equal;
 done_testing();

@@ -57,6 +57,5 @@ prints(examples('recipes', 'Expiring keys'), qr/\d+/, 'an expiring key is set');
 is($cluster->get(2, 'flags/sale'), 'on', '... and outlives the connection');
 prints(examples('recipes', 'Job queue'), qr/\d+\njobs\/1\n$succeeded\nt/, 'a job is queued, locked, finished and unlocked');
 is($cluster->get(2, 'jobs/1') . $cluster->get(2, 'results/1'), 'done', '... which replaces it with its result');
-prints(examples('recipes', 'Login sessions'), qr/\d+\nalice\n00:[\d:.]+\nt/, 'a login session is created, read, renewed and ended');
 
 done_testing();

@@ -62,11 +62,11 @@ my $begun = time;
 my $apply = $cluster->worker_pid(1, 'apply');
 kill 'STOP', $apply;
 my @setters = map { $recipes->start($_, 'flag', 1, "flags/$_", 'on', '5 s') } qw(python go);
-# On a busy machine, the first lease can expire before the second program has started.
-my %leases;
+# On a busy machine, the first flag can expire before the second program has started.
+my %flags;
 $cluster->wait_for('both to wait', sub {
-		$leases{$_} = 1 for split /\n/, $cluster->query(2, q{SELECT lease FROM paxoskv.leases WHERE ttl = '5 s'});
-		keys %leases >= 2;
+		$flags{$_} = 1 for split /\n/, $cluster->query(2, q{SELECT key FROM paxos_prefix('flags/')});
+		keys %flags == 2;
 	});
 $recipes->kill_node(1);
 $_->{handle}->finish for @setters;
@@ -74,8 +74,6 @@ is(join(' ', map { $_->{handle}->result(0) } @setters), '0 0', 'flags are set th
 $cluster->start(1);
 $cluster->wait_for('the flags to go', sub { $cluster->query(2, q{SELECT count(*) FROM paxos_prefix('flags/')}) == 0 });
 cmp_ok(time - $begun, '>=', 5, '... and are gone after their time');
-$cluster->wait_for('all leases to end', sub { $cluster->query(2, 'SELECT count(*) FROM paxoskv.leases') == 0 });
-pass('... and so are leases that nobody was told of');
 $cluster->wait_until_formed;
 
 # ---------------------------------------------------------------- a file

@@ -89,6 +89,8 @@ bool part_copy(struct part *part, PGconn *from, char *copy_out, PGconn *to, char
 bool part_select_keys(struct part *part, struct restore_plan *plan);
 /* Makes the target's current keys available, which for a sharded store means reading them from their owners. */
 bool part_read_current_keys(struct part *part);
+/* Fills pg_temp.ttls in the target with the selected keys that have a TTL in the backup. */
+bool part_copy_ttls(struct part *part);
 
 /* ---- part_create.c */
 

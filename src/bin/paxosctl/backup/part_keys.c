@@ -182,6 +182,18 @@ bool part_select_keys(struct part *part, struct restore_plan *plan)
 
 /* ---------------------------------------------------------------- the target */
 
+/* A key's TTL follows the 16 bytes of its hash, as a little-endian number of milliseconds (catalog/kv_scan.h). */
+bool part_copy_ttls(struct part *part)
+{
+	return part_run(part, part->target, copy_text("CREATE TEMP TABLE ttls (key text, ttl interval)")) &&
+		   part_copy(part, part->scratch.server,
+					 format_text("COPY (SELECT key, (SELECT sum(get_byte(hash, 16 + i)::bigint << 8 * i) "
+								 "FROM generate_series(0, 7) AS i) * interval '1 ms' "
+								 "FROM %s AS t WHERE octet_length(hash) > 16) TO STDOUT",
+								 part->source),
+					 part->target, copy_text("COPY pg_temp.ttls FROM STDIN"));
+}
+
 bool part_read_current_keys(struct part *part)
 {
 	if (part->first_shard.n_nodes == 0)

@@ -176,14 +176,21 @@ static bool copy_rows(struct part *part)
 static bool write_keys(struct part *part)
 {
 	const char *schema = part_target_cluster(part)->schema;
+	const char *ttl_argument;
 
+	/* The argument is left out unless it is needed, because releases before 0.6.0 do not have it. */
+	if (!part_copy_ttls(part) ||
+		(ttl_argument = part_value_of(
+			 part, copy_text("SELECT coalesce((SELECT ', ttl => t.ttl' FROM pg_temp.ttls LIMIT 1), '')"))) ==
+			NULL)
+		return false;
 	return part_commit(part,
 					   format_text("SELECT count(CASE action WHEN 'delete' THEN %s.paxos_delete(old_row, "
 								   "partition => old_table)::text "
-								   "ELSE %s.paxos_put(w.key, w.value, partition => w.partition)::text END) "
+								   "ELSE %s.paxos_put(w.key, w.value, partition => w.partition%s)::text END) "
 								   "FROM (SELECT * FROM %s AS c ORDER BY key) AS c LEFT JOIN pg_temp.wanted "
-								   "AS w ON w.ctid = new_row",
-								   schema, schema, part->changes));
+								   "AS w ON w.ctid = new_row LEFT JOIN pg_temp.ttls AS t ON t.key = w.key",
+								   schema, schema, ttl_argument, part->changes));
 }
 
 static bool show_changes(struct part *part, struct session *session)

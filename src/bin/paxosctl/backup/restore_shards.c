@@ -111,7 +111,7 @@ static bool check_is_empty(struct store_restore *store, struct restore *restore)
 				  " WHERE partition OPERATOR(pg_catalog.=) $1 AND key OPERATOR(pg_catalog.=) $2),"
 				  " EXISTS (SELECT FROM paxoskv.kv"
 				  " WHERE partition OPERATOR(pg_catalog.<>) $1 AND partition OPERATOR(pg_catalog.<>) "
-				  "'paxoskv:leases')",
+				  "'paxoskv:leases' AND partition OPERATOR(pg_catalog.<>) 'paxoskv:history')",
 				  {MEMBERS_PARTITION, SHARD_HOLD_PREPARES},
 				  2},
 		.handled_sqlstate = "55000",

@@ -2,8 +2,8 @@
 
 import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run, sleep } from "./api.js";
 import { latest } from "./cluster.js";
-import { button, download, field, h, openDialog, patch, reopen, report, toast } from "./dom.js";
-import { bytes, moment, visible } from "./format.js";
+import { button, download, field, h, openDialog, patch, reopen, report, table, toast } from "./dom.js";
+import { bytes, duration, moment, visible } from "./format.js";
 
 /**
  * @import { Answer, Row } from "./api.js"
@@ -14,16 +14,28 @@ import { bytes, moment, visible } from "./format.js";
 const PREVIEW_LENGTH = 100000;
 const MAX_FILE_BYTES = 8 * 1024 * 1024;
 const RETRY_MS = 10000;
+const VERSIONS_SHOWN = 20;
 
 /** Once anything is restricted, only exempt roles can read the rows of leases. */
 const SEES_LEASES = "paxoskv.may_read('paxoskv:leases'::text, 'key/'::text)";
 const LEASE_OF = "SELECT paxoskv.lease_of($1::text, $2::text) AS lease";
 
+/** TTLs and history came with 0.6.0. */
+function hasExpiry() {
+	return !/^0\.[2-5]\./.test(latest.cluster.session?.version ?? "");
+}
+
+/** @param {string} level */
+function ttlColumn(level) {
+	const ttl = `${latest.cluster.session?.schema}.paxos_ttl(k.key, k.partition, ${level})`;
+	return `${hasExpiry() ? `extract(epoch FROM ${ttl})` : "NULL"} AS ttl`;
+}
+
 /** A key belongs to a lease while it has the revision of the row that attaches it (command/leases.h). */
 function readLocally() {
 	const hasRestrictions = !/^0\.[23]\./.test(latest.cluster.session?.version ?? "");
 	return `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
-		${hasRestrictions ? `NOT ${SEES_LEASES}` : "false"} AS lease_hidden,
+		${ttlColumn("'local'::text")}, ${hasRestrictions ? `NOT ${SEES_LEASES}` : "false"} AS lease_hidden,
 		(SELECT l.create_revision FROM paxoskv.kv AS a, paxoskv.kv AS l
 			WHERE a.partition = 'paxoskv:leases' AND a.key ~>=~ 'key/' AND a.key ~<~ 'key0' AND a.revision = k.revision
 				AND a.value = concat(octet_length(k.partition), ':', k.partition, k.key)
@@ -41,7 +53,7 @@ function readFromShards(schema) {
 	const level = "'linearizable'::text";
 	const mayHaveLease = `(paxoskv.owns(${leases}, ''::text) OR NOT paxoskv.owns(k.partition, k.key))`;
 	return `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
-			${mayHaveLease} AND NOT ${SEES_LEASES} AS lease_hidden,
+			${ttlColumn(level)}, ${mayHaveLease} AND NOT ${SEES_LEASES} AS lease_hidden,
 			CASE WHEN ${mayHaveLease} AND ${SEES_LEASES}
 			THEN (SELECT l.create_revision FROM ${schema}.paxos_prefix('key/'::text, NULL::bigint, ${leases}, ${level}) AS a,
 					${schema}.paxos_get_row('lease/' || split_part(a.key, '/', 2), ${leases}, ${level}) AS l
@@ -168,6 +180,7 @@ class KeyEditor {
 	#lease = "";
 	/** Why the lease could not be looked up, or the empty string. */
 	#leaseError = "";
+	#hasTtl = false;
 	/** The last write, if its outcome is unknown. @type {{text: string, requestId: string} | null} */
 	#unsettled = null;
 
@@ -225,6 +238,7 @@ class KeyEditor {
 			{},
 			exists && this.#editable && button("Delete", () => this.#askToDelete(), { class: "danger" }),
 			exists && button("Download", () => download("value.txt", this.#value.value)),
+			exists && hasExpiry() && button("History", () => this.#showHistory()),
 			this.#editable && [picker, button("Load file", () => picker.click())],
 			h("span", { class: "grow" }),
 			button("Close", () => this.#dialog.close()),
@@ -237,8 +251,10 @@ class KeyEditor {
 		this.#revision = row?.revision ?? "0";
 		this.#lease = row?.lease ?? "";
 		this.#leaseError = row?.lease_error ?? "";
+		this.#hasTtl = Boolean(row?.ttl);
 		const facts = row ? [bytes(row.bytes), `revision ${row.revision}`, `written ${moment(row.written)}`] : [];
 		if (this.#lease) facts.push(`ends with lease ${this.#lease}`);
+		if (row?.ttl) facts.push(`expires in ${duration(Number(row.ttl))}`);
 		patch(this.#facts, [`Partition ${visible(this.#partition)}`, ...facts].join(" · "));
 	}
 
@@ -257,16 +273,30 @@ class KeyEditor {
 		};
 	}
 
-	/** A plain put would detach the key from its lease, and so make it permanent. */
+	async #showHistory() {
+		const sql = `SELECT revision, extract(epoch FROM changed_at) AS changed, role, kind, left(value, 2000) AS value
+			FROM ${latest.cluster.session?.schema}.paxos_history($2::text, partition => $1::text) AS h
+			ORDER BY h.revision DESC LIMIT ${VERSIONS_SHOWN}`;
+		const server = (latest.cluster.best ?? latest.cluster.servers[0]).index;
+		const answer = await run({ server, kind: "view", sql, params: [this.#partition, this.#currentKey] });
+		const rows = rowsOf(answer).map((row) => ({
+			cells: [row.revision, moment(row.changed), row.role, row.kind === "put" ? visible(row.value) : `(${row.kind})`],
+		}));
+		const versions = table([["Revision"], ["Changed"], ["Role"], ["Value", "mono"]], rows);
+		patch(this.#outcome, answer.error ? report(answer.error, "warn") : versions);
+	}
+
+	/** A plain put would remove the key's TTL or detach it from its lease, and so make it permanent. */
 	#save() {
 		if (this.#leaseError) {
 			const message = "Could not find out whether this key has a lease. Nothing was written.";
 			const hint = "Open the key again. The lookup needs the role paxoskv_writer and paxoskv 0.5.0 or later.";
 			return patch(this.#outcome, report({ message, detail: this.#leaseError, hint }));
 		}
-		const lease = this.#lease && `, "lease": ${this.#lease}`;
+		const ttl = this.#hasTtl ? ', "ttl": "keep"' : "";
+		const ending = this.#lease ? `, "lease": ${this.#lease}` : ttl;
 		return this.#write(
-			this.#conditional(`"op": "put", "value": ${JSON.stringify(this.#value.value)}${lease}`, "Saved"),
+			this.#conditional(`"op": "put", "value": ${JSON.stringify(this.#value.value)}${ending}`, "Saved"),
 		);
 	}
 
