@@ -18,15 +18,15 @@ $cluster->expect_refusals;
 sub gone_at
 {
 	my ($server, $id, $key, $partition) = @_;
-	$server->wait_for("$key to expire", sub { $server->query($id, "SELECT paxos_get('$key', '@{[ $partition // 'default' ]}') IS NULL") eq 't' });
+	$cluster->wait_for("$key to expire", sub { $server->query($id, "SELECT paxos_get('$key', '@{[ $partition // 'default' ]}') IS NULL") eq 't' });
 	return time;
 }
 
 subtest 'expiry' => sub {
 	my $begun = time;
 	my $seen = $cluster->query(1, <<'SQL');
-SELECT FROM paxos_put('e/rewritten', 'x', ttl => '1 s'), paxos_put('e/prolonged', 'x', ttl => '1 s'), paxos_increment('e/rate', ttl => '2 s');
-SELECT FROM paxos_put('e/rewritten', 'y'), paxos_put('e/prolonged', 'y', ttl => '1 hour');
+SELECT FROM paxos_put('e/rewritten', 'x', ttl => '1 s') AS a, paxos_put('e/prolonged', 'x', ttl => '1 s') AS b, paxos_increment('e/rate', ttl => '2 s');
+SELECT FROM paxos_put('e/rewritten', 'y') AS a, paxos_put('e/prolonged', 'y', ttl => '1 hour');
 SELECT paxos_put('e/short', 'x', ttl => '3 s')
 SQL
 	$cluster->wait_for('the counter to start over', sub { $cluster->query(2, "SELECT paxos_increment('e/rate', ttl => '1 hour')") == 1 });
