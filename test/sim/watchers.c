@@ -72,6 +72,11 @@ void pfree(void *pointer)
 {
 }
 
+/* Nobody sleeps here. */
+void watch_wake_all(void)
+{
+}
+
 /* A call is one step here; test/unit/test_watch.c has the writer come between the reader's steps. */
 void unit_interleave(void)
 {
@@ -253,10 +258,9 @@ static uint64 list_keys(WatchAnswer *answer)
 		const char name[] = {'k', (char) ('0' + key / 10), (char) ('0' + key % 10)};
 
 		if (row->present)
-			watch_answer_list(answer, (WatchRow){"put", row->revision,
-												 memcpy(palloc(sizeof(name)), name, sizeof(name)),
-												 (const char *) &row->written_at_us, sizeof(name),
-												 sizeof(row->written_at_us), row->create_revision});
+			watch_answer_list(answer,
+							  (WatchRow){"put", row->revision, name, (const char *) &row->written_at_us,
+										 sizeof(name), sizeof(row->written_at_us), row->create_revision});
 	}
 	return table->applied;
 }
@@ -269,7 +273,7 @@ static bool do_not_wait(WatchAnswer *answer)
 
 void watchers_ask(struct world *w, const struct node *n, const struct request *read)
 {
-	static const WatchHost host = {take_row, forget_rows, list_keys, do_not_wait};
+	static const WatchHost host = {take_row, forget_rows, list_keys, do_not_wait, NULL};
 	struct watchers *all = w->watchers;
 	struct watcher *watcher = &all->watchers[read->client];
 	struct call call = {.w = w, .n = n, .watcher = watcher};

@@ -76,6 +76,11 @@ static void make_log(void)
 
 /* ---------------------------------------------------------------- the apply worker */
 
+/* Nobody sleeps here. */
+void watch_wake_all(void)
+{
+}
+
 static uint64 some_later(int most)
 {
 	uint64 revision = committed + 1 + (uint64) (rand() % most);

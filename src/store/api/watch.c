@@ -7,20 +7,26 @@
 
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/pg_collation_d.h"
+#include "catalog/pg_operator_d.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
+#include "utils/tuplesort.h"
 
 #include "pg_compat.h"
 #include "store/api/arguments.h"
 #include "store/api/result.h"
 #include "store/catalog/caller.h"
+#include "store/catalog/history_rows.h"
 #include "store/catalog/kv_scan.h"
 #include "store/client/privileges.h"
+#include "store/client/request.h"
 #include "store/client/watch_wait.h"
 #include "store/shards/functions.h"
 #include "store/shared/clock.h"
@@ -29,7 +35,17 @@
 
 PG_FUNCTION_INFO_V1(paxos_watch);
 
-#define WATCH_COLUMNS 6
+enum
+{
+	COLUMN_KIND,
+	COLUMN_REVISION,
+	COLUMN_KEY,
+	COLUMN_VALUE,
+	COLUMN_CREATE_REVISION,
+	COLUMN_SEEN,
+	WATCH_COLUMNS
+};
+
 /* An answer ends at the revision in which it gets larger than that. */
 #define ANSWER_BYTES (16u << 20)
 #define ANSWER_ROWS 100000
@@ -42,13 +58,14 @@ typedef struct Watch
 	TextArgument prefix;
 	KeyRange range;
 	ReturnSetInfo *result;
+	MemoryContext row_memory;
 	WatchWait wait;
 	uint64 deadline;
 	ReadLevel level;
 	int64 after; /* negative if the watcher knows nothing yet */
 	struct shard_span span;
 	uint64 layout;
-	bool was_interrupted; /* by a change of the ranges */
+	bool was_interrupted; /* by a change of the ranges, or to read the history */
 	uint64 since;         /* N12: from which revision this shard has owned the keys */
 } Watch;
 
@@ -84,19 +101,28 @@ static void add_text(RowBuilder *row, const char *bytes, uint32 length)
 		row_add_bytes_as_text(row, bytes, length);
 }
 
-static void give_row(WatchAnswer *answer, const WatchRow *event, uint64 seen)
+/* The values last until the next call. */
+static void form_row(const Watch *watch, const WatchRow *event, uint64 seen, RowBuilder row)
 {
-	const Watch *watch = answer->context;
-	Datum values[WATCH_COLUMNS];
-	bool nulls[WATCH_COLUMNS];
-	RowBuilder row = {values, nulls, 0};
+	MemoryContext caller = MemoryContextSwitchTo(watch->row_memory);
 
+	MemoryContextReset(watch->row_memory);
 	row_add_text_or_null(&row, event->kind);
 	row_add_int64_or_null(&row, event->revision);
 	add_text(&row, event->key, event->key_length);
 	add_text(&row, event->value, event->value_length);
 	row_add_int64_or_null(&row, event->create_revision);
 	row_add_int64_or_null(&row, seen);
+	MemoryContextSwitchTo(caller);
+}
+
+static void give_row(WatchAnswer *answer, const WatchRow *event, uint64 seen)
+{
+	const Watch *watch = answer->context;
+	Datum values[WATCH_COLUMNS];
+	bool nulls[WATCH_COLUMNS];
+
+	form_row(watch, event, seen, (RowBuilder){values, nulls, 0});
 	tuplestore_putvalues(watch->result->setResult, watch->result->setDesc, values, nulls);
 }
 
@@ -107,39 +133,128 @@ static void forget_rows(WatchAnswer *answer)
 	tuplestore_clear(watch->result->setResult);
 }
 
-/* ---------------------------------------------------------------- all keys */
+/* ---------------------------------------------------------------- the table */
+
+/* H3: the rows and the revision that they are as of come from one snapshot.  Returns that revision, or 0 if read() fails. */
+static uint64 read_in_snapshot(WatchAnswer *answer, bool (*read)(WatchAnswer *answer))
+{
+	Relation table = store_open_table("kv");
+	uint64 revision;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	revision = read(answer) ? shard_applied_revision() : 0;
+	PopActiveSnapshot();
+	table_close(table, AccessShareLock);
+	return revision;
+}
 
 /* Each key as a put of the revision that it has. */
-static void list_rows(WatchAnswer *answer)
+static bool list_rows(WatchAnswer *answer)
 {
 	const Watch *watch = answer->context;
 	KvScan scan;
 
 	kv_scan_begin(&scan, &watch->range, GetActiveSnapshot());
 	while (kv_scan_next(&scan))
-		watch_answer_list(answer, (WatchRow){"put", DatumGetUInt64(scan.columns[KV_REVISION - 1]),
-											 pnstrdup(scan.key, scan.key_length),
-											 pnstrdup(kv_scan_value(&scan), scan.value_length),
-											 scan.key_length, scan.value_length,
+		watch_answer_list(answer, (WatchRow){"put", DatumGetUInt64(scan.columns[KV_REVISION - 1]), scan.key,
+											 kv_scan_value(&scan), scan.key_length, scan.value_length,
 											 DatumGetUInt64(scan.columns[KV_CREATE_REVISION - 1])});
 	kv_scan_end(&scan);
+	return true;
 }
 
-/* H3: the keys and what they are as of come from one snapshot. */
 static uint64 list_keys(WatchAnswer *answer)
 {
-	Watch *watch = answer->context;
-	Relation table;
-	uint64 revision;
+	return read_in_snapshot(answer, list_rows);
+}
 
-	watch_wait_end(&watch->wait); /* this takes long, and others would wait for it to wake them */
-	table = store_open_table("kv");
-	PushActiveSnapshot(GetLatestSnapshot());
-	revision = shard_applied_revision();
-	list_rows(answer);
-	PopActiveSnapshot();
-	table_close(table, AccessShareLock);
-	return revision;
+/* ---------------------------------------------------------------- the history */
+
+/* The changes after a revision, as rows of the result. */
+typedef struct Recall
+{
+	const Watch *watch;
+	uint64 after;
+	Tuplesortstate *sort;
+	TupleTableSlot *slot;
+	bool has_gap;
+} Recall;
+
+static void sort_change(const KeyChange *change, void *argument)
+{
+	Recall *recall = argument;
+	const struct key_state *state = change->after.exists ? &change->after : &change->before;
+	WatchRow row = {.kind = change->after.exists ? "put" : "delete",
+					.revision = change->revision,
+					.key = change->key,
+					.value = state->value,
+					.key_length = change->key_length,
+					.value_length = state->value_length,
+					.create_revision = state->create_revision};
+
+	if (change->revision <= recall->after)
+		return;
+	recall->has_gap |= !change->is_recorded;
+	ExecClearTuple(recall->slot);
+	form_row(recall->watch, &row, 0, (RowBuilder){recall->slot->tts_values, recall->slot->tts_isnull, 0});
+	tuplesort_puttupleslot(recall->sort, ExecStoreVirtualTuple(recall->slot));
+}
+
+static WatchRow row_of_slot(TupleTableSlot *slot)
+{
+	const Datum *values = slot->tts_values;
+	const text *key;
+	const text *value;
+
+	slot_getallattrs(slot);
+	key = DatumGetTextPP(values[COLUMN_KEY]);
+	value = DatumGetTextPP(values[COLUMN_VALUE]);
+	return (WatchRow){.kind = *VARDATA_ANY(DatumGetTextPP(values[COLUMN_KIND])) == 'p' ? "put" : "delete",
+					  .revision = DatumGetUInt64(values[COLUMN_REVISION]),
+					  .key = VARDATA_ANY(key),
+					  .value = VARDATA_ANY(value),
+					  .key_length = VARSIZE_ANY_EXHDR(key),
+					  .value_length = VARSIZE_ANY_EXHDR(value),
+					  .create_revision = DatumGetUInt64(values[COLUMN_CREATE_REVISION])};
+}
+
+/* N14: a shard that was restored has lost changes that the watcher may have seen, and no history records that. */
+static bool may_be_lost(const Watch *watch, uint64 revision)
+{
+	return revision < watch->since &&
+		   revision < strtou64(shard_row_read(SHARD_FLOOR, GetActiveSnapshot()).value.data, NULL, 10);
+}
+
+static bool recall_rows(WatchAnswer *answer)
+{
+	Watch *watch = answer->context;
+	const KeptHistory *kept = history_covering(&watch->range);
+	Recall recall = {.watch = watch, .after = answer->seen};
+	AttrNumber columns[] = {COLUMN_REVISION + 1, COLUMN_KEY + 1};
+	Oid operators[] = {Int8LessOperator, TextLessOperator};
+	Oid collations[] = {InvalidOid, C_COLLATION_OID};
+	bool nulls_first[] = {false, false};
+
+	if (kept == NULL || kept->floor > recall.after || may_be_lost(watch, recall.after))
+		return false;
+	recall.slot = MakeSingleTupleTableSlot(watch->result->setDesc, &TTSOpsMinimalTuple);
+	recall.sort = tuplesort_begin_heap(watch->result->setDesc, lengthof(columns), columns, operators,
+									   collations, nulls_first, work_mem, NULL, TUPLESORT_NONE);
+	history_walk(&watch->range, sort_change, &recall);
+	tuplesort_performsort(recall.sort);
+	while (!recall.has_gap && tuplesort_gettupleslot(recall.sort, true, false, recall.slot, NULL) &&
+		   watch_answer_recall(answer, row_of_slot(recall.slot)))
+		CHECK_FOR_INTERRUPTS();
+	ExecDropSingleTupleTableSlot(recall.slot);
+	tuplesort_end(recall.sort);
+	/* A watcher that has missed nothing goes on to wait. */
+	watch->was_interrupted = !recall.has_gap && answer->rows == 0 && clock_ms() < watch->deadline;
+	return !recall.has_gap;
+}
+
+static uint64 recall_changes(WatchAnswer *answer)
+{
+	return read_in_snapshot(answer, recall_rows);
 }
 
 /* ---------------------------------------------------------------- the answer */
@@ -147,28 +262,29 @@ static uint64 list_keys(WatchAnswer *answer)
 static bool wait_for_change(WatchAnswer *answer)
 {
 	Watch *watch = answer->context;
-	WatchCursor quiet;
+	bool is_called;
 
 	/* Apply wakes all watchers when the ranges have changed.  The wait must not look at any table (H6). */
 	watch->was_interrupted =
 		shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.layout) != watch->layout;
-	if (watch->was_interrupted)
+	if (watch->was_interrupted || primary_awaits_session())
 		return false;
-	if (!primary_awaits_session() && watch_wait(&watch->wait, watch->deadline))
-		return true;
-	quiet = watch_quiet_through(watch->wait.sleepers, watch->wait.calls);
-	if (quiet.revision > answer->seen)
+	/* H4: all watchers are woken when the node begins to refuse reads. */
+	if (watch->level != READ_LOCAL)
+		request_check_admission(REQUEST_READ, false);
+	is_called = watch_wait(&watch->wait, watch->deadline);
+	if (watch->wait.quiet.revision > answer->seen)
 	{
-		answer->seen = quiet.revision;
-		*answer->cursor = quiet;
+		answer->seen = watch->wait.quiet.revision;
+		*answer->cursor = watch->wait.quiet;
 	}
-	return false;
+	return is_called;
 }
 
-/* Not inlined: gcc warns of variables that live across the jump. */
-static pg_noinline void give_answer(Watch *watch, int64 after)
+/* Returns the last "seen".  Not inlined: gcc warns of variables that live across the jump. */
+static pg_noinline uint64 give_answer(Watch *watch, int64 after)
 {
-	static const WatchHost host = {give_row, forget_rows, list_keys, wait_for_change};
+	static const WatchHost host = {give_row, forget_rows, list_keys, wait_for_change, recall_changes};
 	static WatchCursor cursor;
 	WatchAnswer answer = {.host = &host,
 						  .context = watch,
@@ -178,7 +294,8 @@ static pg_noinline void give_answer(Watch *watch, int64 after)
 						  .prefix = watch->prefix.data,
 						  .prefix_length = watch->prefix.length,
 						  .max_bytes = ANSWER_BYTES,
-						  .max_rows = ANSWER_ROWS};
+						  .max_rows = ANSWER_ROWS,
+						  .since = watch->since};
 
 	watch_wait_begin(&watch->wait, watch->partition, watch->prefix, watch->result->econtext);
 	PG_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
@@ -187,6 +304,7 @@ static pg_noinline void give_answer(Watch *watch, int64 after)
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
 	watch_wait_end(&watch->wait);
+	return answer.seen;
 }
 
 /* ---------------------------------------------------------------- the function */
@@ -243,25 +361,33 @@ static void wait_for_revision(ReadLevel level, int64 after)
 static bool watch_here(void *argument)
 {
 	Watch *watch = argument;
+	int64 after = watch->after;
 
 	(void) client_wait_for_read(watch->level);
-	do
+	for (;;)
 	{
+		uint64 seen;
+
 		tuplestore_clear(watch->result->setResult);
 		watch->was_interrupted = false;
 		watch->layout = pg_atomic_read_u64(&paxos_shared->shards.layout);
 		if (!is_owned(watch, &watch->since))
 			return false;
 		/*
-		 * An earlier owner's revision only calls for a listing.  It can be above the revision that apply has published, because
+		 * An earlier owner's revision only calls for a look at the table.  It can be above the revision that apply has published, because
 		 * the takeover that raises this shard's revisions is visible a moment sooner.
 		 */
 		if (watch->after >= (int64) watch->since)
 			wait_for_revision(watch->level, watch->after);
 		check_state();
 		privileges_check_range(&watch->range);
-		give_answer(watch, watch->after < (int64) watch->since ? -1 : watch->after);
-	} while (watch->was_interrupted || !is_still_owned(watch));
+		seen = give_answer(watch, after);
+		if (!is_still_owned(watch))
+			continue;
+		if (!watch->was_interrupted)
+			break;
+		after = (int64) seen; /* an interrupted answer has no changes */
+	}
 	/* No row has been sent yet, and the privilege may have been revoked during the wait. */
 	privileges_check_range(&watch->range);
 	return true;
@@ -278,11 +404,14 @@ Datum paxos_watch(PG_FUNCTION_ARGS)
 	client_require_database();
 	InitMaterializedSRF(fcinfo, 0);
 	watch.result = (ReturnSetInfo *) fcinfo->resultinfo;
+	watch.row_memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv watch row", ALLOCSET_DEFAULT_SIZES);
 	watch.after = PG_ARGISNULL(0) ? -1 : PG_GETARG_INT64(0);
 	watch.level = sql_consistency_argument(fcinfo, 4);
 	watch.range = key_range_of_prefix(watch.partition.data, watch.partition.length, watch.prefix.data,
 									  watch.prefix.length);
 	watch.span = shard_span_of_range(&watch.range);
 	shard_route_read(fcinfo, &watch.span, watch_here, &watch, NULL);
+	MemoryContextDelete(watch.row_memory);
 	PG_RETURN_NULL();
 }

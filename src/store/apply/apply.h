@@ -140,6 +140,15 @@ typedef struct ApplyRow
 	/* its last event of this batch (events.c), and of which slot that is; 0: it has none */
 	int event;
 	uint64 event_slot;
+	/* as it was before the command of that event */
+	struct VisibleRow
+	{
+		bool exists;
+		ItemPointerData place;
+		uint32 value_length;
+		const char *value;
+		uint64 create_revision;
+	} visible;
 	/* its state in the dry run with this number */
 	struct key_state *planned;
 	uint64 plan_number;
@@ -175,6 +184,8 @@ extern void store_read_rows(StoreRows *open, ApplyRow **rows, int n);
 extern bool store_has_row(const ApplyRow *row);
 /* The value of a stored row that was not folded yet; palloc'd. */
 extern const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 limit, uint32 *length);
+/* Reads the value of a version of a row that this transaction may have replaced or deleted. */
+extern const char *store_read_old_value(StoreRows *open, ItemPointerData place);
 /* Puts the rows that exist in their places, and deletes those that do not; sets their places. */
 extern void store_write_rows(StoreRows *open, ApplyRow **rows, int n);
 extern void store_delete_row(StoreRows *open, ItemPointer place);

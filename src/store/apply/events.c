@@ -9,6 +9,7 @@
 #include "utils/memutils.h"
 
 #include "store/apply/events.h"
+#include "store/shared/watchers.h"
 
 /* Memory beyond that is given back. */
 #define KEPT_BYTES (1 << 20)
@@ -39,9 +40,9 @@ bool events_are_wanted(void)
 	return watch_ring() != NULL;
 }
 
-bool events_are_lost(void)
+bool events_need_values(void)
 {
-	return lost;
+	return !lost;
 }
 
 /* False: there is no room for so much at once, and the ring begins anew behind it (H2). */
@@ -51,9 +52,16 @@ static bool append(const WatchHead *head, const char *partition, const char *key
 		MAXALIGN(sizeof(*head) + head->partition_length + head->key_length + (uint64) head->value_length);
 	WatchHead written = *head;
 
-	lost |= (uint64) events.len + length > watch_ring()->size;
+	if (!lost && (uint64) events.len + length > watch_ring()->size / 2)
+	{
+		lost = true;
+		watchers_begin_overflow(events.data, (uint64) events.len);
+	}
 	if (lost)
+	{
+		watchers_call(head, partition, key);
 		return false;
+	}
 	written.length = (uint32) length;
 	enlargeStringInfo(&events, (int) length);
 	appendBinaryStringInfoNT(&events, (char *) &written, sizeof(written));
@@ -66,9 +74,10 @@ static bool append(const WatchHead *head, const char *partition, const char *key
 }
 
 /* One for each key and revision: of several operations of a command the last one counts. */
-static void take_back(const ApplyRow *row)
+void events_take_back(const ApplyRow *row, uint64 slot)
 {
-	((WatchHead *) (events.data + row->event))->kind = WATCH_VOID;
+	if (row->event_slot == slot)
+		((WatchHead *) (events.data + row->event))->kind = WATCH_VOID;
 }
 
 void events_add(WatchKind kind, ApplyRow *row, uint64 slot, const char *value, uint32 value_length)
@@ -81,8 +90,9 @@ void events_add(WatchKind kind, ApplyRow *row, uint64 slot, const char *value, u
 					  .create_revision = row->create_revision};
 	int place = events.len;
 
-	if (row->event_slot == slot)
-		take_back(row);
+	if (kind == WATCH_DELETE && row->event_slot == slot)
+		head.create_revision = row->visible.create_revision;
+	events_take_back(row, slot);
 	if (!append(&head, row->partition, row->key, value))
 		return;
 	row->event = place;
@@ -104,8 +114,6 @@ void events_publish(uint64 applied)
 
 void events_wake(void)
 {
-	if (lost)
-		watch_wake_all();
-	else
-		watch_wake(events.data, (uint64) events.len);
+	if (events_are_wanted())
+		watchers_call_for_events(events.data, lost ? 0 : (uint64) events.len);
 }

@@ -13,10 +13,12 @@
 extern void events_begin(void);
 /* Whether anybody could want them. */
 extern bool events_are_wanted(void);
-/* Whether the batch has more of them than the ring can hold, so that further ones make no difference. */
-extern bool events_are_lost(void);
+/* False once the batch has more of them than the ring can hold.  Each must still be added, or its watchers would miss it (H8). */
+extern bool events_need_values(void);
 /* A key that an operation has changed.  value: of a delete, what was deleted. */
 extern void events_add(WatchKind kind, ApplyRow *row, uint64 slot, const char *value, uint32 value_length);
+/* Drops the key's event of the current command, if it has one. */
+extern void events_take_back(const ApplyRow *row, uint64 slot);
 extern void events_add_clear(WatchKind kind, const struct operation *operation, uint64 slot);
 
 /* H1: when the batch is committed, and before that is said. */

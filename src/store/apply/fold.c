@@ -304,12 +304,26 @@ enum operation_failure fold_evaluate(Fold *fold, const ApplyRow *row, const stru
 	return failure;
 }
 
+/* A watcher is told the value from before the command, and nothing if the key did not exist then. */
 static void add_delete_event(Fold *fold, ApplyRow *row, uint64 revision)
 {
-	Value value = fold_fetch_value(fold, row);
+	const struct VisibleRow *visible = &row->visible;
+	const char *value = visible->value;
+	MemoryContext memory;
+	MemoryContext caller;
 
-	events_add(WATCH_DELETE, row, revision, value.bytes, value.length);
-	fold_release_value(value);
+	if (!visible->exists)
+	{
+		events_take_back(row, revision);
+		return;
+	}
+	memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv value", ALLOCSET_SMALL_SIZES);
+	caller = MemoryContextSwitchTo(memory);
+	if (value == NULL && visible->value_length > 0 && events_need_values())
+		value = store_read_old_value(fold->store, visible->place);
+	MemoryContextSwitchTo(caller);
+	events_add(WATCH_DELETE, row, revision, value != NULL ? value : "", visible->value_length);
+	MemoryContextDelete(memory);
 }
 
 /*
@@ -337,6 +351,9 @@ struct operation_result fold_key(Fold *fold, const ApplyEntry *entry, const stru
 		return result;
 	if (policy_is_in_use() && (row->exists || state.exists))
 		history_record_key(fold, entry, header, operation, row);
+	if (row->event_slot != write.revision)
+		row->visible =
+			(struct VisibleRow){row->exists, row->place, row->value_length, row->value, row->create_revision};
 	if (row->exists && !state.exists && is_watched(row))
 		add_delete_event(fold, row, write.revision);
 	set_state(row, &state);
@@ -456,9 +473,11 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 		ApplyRow unnamed;
 		ApplyRow *row = row_to_delete(fold, operation, &scan, &unnamed);
 
-		if (!is_purge && is_watched(row) && !events_are_lost())
-			events_add(WATCH_DELETE, row, fold_revision(fold, entry), kv_scan_value(&scan),
-					   scan.value_length);
+		if (!is_purge && row->event_slot == fold_revision(fold, entry))
+			add_delete_event(fold, row, row->event_slot);
+		else if (!is_purge && is_watched(row))
+			events_add(WATCH_DELETE, row, fold_revision(fold, entry),
+					   events_need_values() ? kv_scan_value(&scan) : "", scan.value_length);
 		row->stored = row->exists = row->counted = false;
 		fold->state->hash = state_hash_subtract(fold->state->hash, kv_hash_of(scan.columns[KV_HASH - 1]));
 		deleted_note_progress(++deleted.keys);

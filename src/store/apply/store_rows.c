@@ -332,6 +332,17 @@ const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 limit,
 	return VARDATA(value);
 }
 
+const char *store_read_old_value(StoreRows *open, ItemPointerData place)
+{
+	text *value;
+
+	if (!table_tuple_fetch_row_version(open->table.relation, &place, SnapshotAny, open->lookup.found))
+		elog(ERROR, "could not refetch a row of the store");
+	value = DatumGetTextPCopy(column(open->lookup.found, KV_VALUE));
+	ExecClearTuple(open->lookup.found);
+	return VARDATA(value);
+}
+
 /* The row as a tuple in the slot; its bytes live until the executor's next reset. */
 static void fill_slot(OpenTable *table, TupleTableSlot *slot, const ApplyRow *row)
 {

@@ -28,7 +28,7 @@
 #include "store/client/client.h"
 #include "store/client/watch_wait.h"
 #include "store/shared/clock.h"
-#include "store/shared/watch.h"
+#include "store/shared/watchers.h"
 
 /* For so long a statement may wait whose snapshot is needed. */
 #define UNHIDDEN_MS 1000
@@ -119,18 +119,13 @@ void client_sleep_without_snapshot(long ms)
 void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument prefix,
 					  const ExprContext *context)
 {
-	wait->hashed_length = watch_hashed_length(prefix.length);
-	wait->place = watch_place(partition.data, partition.length, prefix.data, wait->hashed_length);
-	wait->sleepers = watch_sleepers(wait->place);
 	wait->hidden =
 		context != NULL && context->ecxt_estate != NULL && can_hide(context->ecxt_estate->es_plannedstmt);
 	wait->ended = false;
-	pg_atomic_fetch_add_u32(&watch_ring()->at_place[wait->place], 1);
-	pg_atomic_fetch_add_u32(&watch_ring()->watchers[wait->hashed_length], 1);
+	wait->quiet = (WatchCursor){0};
+	watcher_register(partition.data, partition.length, prefix.data, prefix.length);
 	if (MyBackendType == B_BACKEND)
 		pg_atomic_fetch_add_u32(&watch_ring()->clients, 1);
-	wait->calls = pg_atomic_read_u64(&wait->sleepers->calls);
-	ConditionVariablePrepareToSleep(&wait->sleepers->queue);
 }
 
 void watch_wait_end(WatchWait *wait)
@@ -140,10 +135,7 @@ void watch_wait_end(WatchWait *wait)
 	wait->ended = true;
 	if ((MyProc->statusFlags & PROC_IN_VACUUM) != 0) /* a caught error does not end the transaction */
 		set_hidden(false);
-	(void) ConditionVariableCancelSleep();
-	watch_pass_on(wait->sleepers, &wait->calls); /* it may have been woken on its way out */
-	pg_atomic_fetch_sub_u32(&watch_ring()->at_place[wait->place], 1);
-	pg_atomic_fetch_sub_u32(&watch_ring()->watchers[wait->hashed_length], 1);
+	watcher_unregister();
 	if (MyBackendType == B_BACKEND)
 		pg_atomic_fetch_sub_u32(&watch_ring()->clients, 1);
 }
@@ -169,26 +161,33 @@ static long time_left(const WatchWait *wait, uint64 deadline)
 	return (long) Min(left, INT_MAX / 2);
 }
 
-bool watch_wait(WatchWait *wait, uint64 deadline)
+/* Not inlined: gcc warns of variables that live across the jump. */
+static pg_noinline void sleep_until_called(WatchWait *wait, uint64 deadline)
 {
-	volatile bool woken = false;
 	long left;
 
-	if (!wait->hidden)
-		deadline = Min(deadline, clock_ms() + UNHIDDEN_MS);
-	left = time_left(wait, deadline);
-	if (left <= 0)
-		return false;
-	if (wait->hidden)
-		set_hidden(true);
+	while ((left = time_left(wait, deadline)) > 0 && !watcher_prepare_sleep())
+	{
+		if (wait->hidden && (MyProc->statusFlags & PROC_IN_VACUUM) == 0)
+			set_hidden(true);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, left,
+						 compat_wait_event("PaxoskvWatch"));
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
+bool watch_wait(WatchWait *wait, uint64 deadline)
+{
+	bool is_called;
+
 	PG_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(wait));
 	{
-		woken = !ConditionVariableTimedSleep(&wait->sleepers->queue, left, compat_wait_event("PaxoskvWatch"));
+		sleep_until_called(wait, wait->hidden ? deadline : Min(deadline, clock_ms() + UNHIDDEN_MS));
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(wait));
-	if (woken)
-		watch_pass_on(wait->sleepers, &wait->calls);
-	if (wait->hidden)
+	is_called = watcher_rearm(&wait->quiet);
+	if ((MyProc->statusFlags & PROC_IN_VACUUM) != 0)
 		set_hidden(false);
-	return woken;
+	return is_called;
 }

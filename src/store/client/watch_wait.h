@@ -13,15 +13,12 @@
 
 typedef struct WatchWait
 {
-	WatchSleepers *sleepers;
-	uint64 calls; /* of those, as it has passed them on */
-	uint32 place;
-	uint32 hashed_length;
-	bool hidden; /* its snapshot holds nothing back */
+	WatchCursor quiet; /* H8: up to here, nothing that the last watch_wait() waited for has happened */
+	bool hidden;       /* its snapshot holds nothing back */
 	bool ended;
 } WatchWait;
 
-/* From here on nothing is missed. */
+/* From here on nothing is missed.  A process has only one wait at a time. */
 extern void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument prefix,
 							 const ExprContext *context);
 /* Until something has changed that may be wanted; false: the deadline has come (clock_ms()). */

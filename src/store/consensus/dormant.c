@@ -38,6 +38,7 @@ static void publish_dormant(ConsensusWorker *consensus, const char *role, Admiss
 	if (consensus->core == NULL && admission != ADMIT_REMOVED)
 		status_list_dormant_nodes(consensus, &shared->status);
 	LWLockRelease(shared->status_lock);
+	shmem_wake_waiting();
 }
 
 void consensus_wait_refusing(ConsensusWorker *consensus, bool may_pass, uint32 wait_event)

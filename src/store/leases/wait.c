@@ -10,7 +10,7 @@
 #include "libs/command/leases.h"
 #include "store/leases/wait.h"
 #include "store/shared/clock.h"
-#include "store/shared/watch.h"
+#include "store/shared/watchers.h"
 
 /* How often a node looks that keeps no changes. */
 #define POLL_MS 100
@@ -52,18 +52,11 @@ void lease_wait_end(LeaseWait *wait)
 		watch_wait_end(&wait->watch);
 }
 
-static void call(const char *prefix)
-{
-	uint32 length = watch_hashed_length((uint32) strlen(prefix));
-
-	watch_call(watch_sleepers(watch_place(partition.data, partition.length, prefix, length)));
-}
-
 /* The lease keeper sleeps as one who watches all leases, or only LEASES_LET_GO. */
 void lease_wake(void)
 {
-	if (watch_ring() == NULL)
-		return;
-	call("");
-	call(LEASES_LET_GO);
+	WatchHead head = {
+		.kind = WATCH_PUT, .partition_length = partition.length, .key_length = strlen(LEASES_LET_GO)};
+
+	watchers_call(&head, partition.data, LEASES_LET_GO);
 }

@@ -19,11 +19,11 @@
 #include "store/shared/storage_faults.h"
 #include "store/shared/tid_cache.h"
 #include "store/shared/waiters.h"
-#include "store/shared/watch.h"
+#include "store/shared/watchers.h"
 
 #define FEED_BYTES (8u << 20)
 #define TRANCHE_NAME "paxoskv"
-#define N_LWLOCKS 5
+#define N_LWLOCKS 6
 
 PaxosShared *paxos_shared = NULL;
 
@@ -70,6 +70,7 @@ void shmem_request_space(void)
 	RequestAddinShmemSpace(add_size(shared_size(), lease_holds_shmem_size()));
 	RequestAddinShmemSpace(primary_board_size());
 	RequestAddinShmemSpace(storage_board_size());
+	RequestAddinShmemSpace(watchers_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE_NAME, N_LWLOCKS);
 }
 
@@ -201,6 +202,7 @@ void shmem_startup(void)
 	primary_board_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[4].lock);
 	storage_board_attach();
 	watch_attach(feed_bytes + FEED_BYTES, !found);
+	watchers_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[5].lock);
 	LWLockRelease(AddinShmemInitLock);
 }
 
@@ -420,6 +422,7 @@ void shmem_wake_waiting(void)
 	ConditionVariableBroadcast(&paxos_shared->request_cv);
 	ConditionVariableBroadcast(&paxos_shared->applied_cv);
 	waiters_wake_all(FULL_ARENA);
+	watch_wake_all(); /* H4 */
 }
 
 /* ---------------------------------------------------------------- fatal exits */

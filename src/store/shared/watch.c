@@ -3,8 +3,6 @@
  */
 #include "postgres.h"
 
-#include "common/hashfn.h"
-
 #include "store/shared/settings.h"
 #include "store/shared/watch.h"
 
@@ -28,18 +26,7 @@ void watch_attach(void *memory, bool is_new)
 	pg_atomic_init_u64(&ring->end, 0);
 	pg_atomic_init_u64(&ring->base, 0);
 	pg_atomic_init_u64(&ring->through, 0);
-	pg_atomic_init_u64(&ring->woken_end, 0);
-	pg_atomic_init_u64(&ring->woken_through, 0);
 	pg_atomic_init_u32(&ring->clients, 0);
-	for (int i = 0; i <= WATCH_HASHED_MAX; i++)
-		pg_atomic_init_u32(&ring->watchers[i], 0);
-	for (int i = 0; i < WATCH_PLACES; i++)
-		pg_atomic_init_u32(&ring->at_place[i], 0);
-	for (int i = 0; i < WATCH_SLEEPERS; i++)
-	{
-		ConditionVariableInit(&ring->sleepers[i].queue);
-		pg_atomic_init_u64(&ring->sleepers[i].calls, 0);
-	}
 }
 
 WatchRing *watch_ring(void)
@@ -90,7 +77,6 @@ void watch_begin(uint64 applied)
 {
 	if (watch_ring() != NULL && pg_atomic_read_u64(&ring->through) != applied)
 	{
-		pg_atomic_write_u64(&ring->woken_through, 0);
 		begin_anew(applied);
 		watch_wake_all();
 	}
@@ -133,122 +119,6 @@ void watch_put(const char *events, uint64 length, uint64 through)
 	pg_atomic_write_u64(&ring->end, end + length);
 	pg_write_barrier();
 	pg_atomic_write_u64(&ring->through, through);
-}
-
-/* ---------------------------------------------------------------- sleepers */
-
-uint32 watch_hashed_length(uint32 prefix_length)
-{
-	return Min(prefix_length, WATCH_HASHED_MAX);
-}
-
-uint32 watch_place(const char *partition, uint32 partition_length, const char *key, uint32 hashed_length)
-{
-	uint32 hash = hash_combine(hash_bytes((const unsigned char *) partition, (int) partition_length),
-							   hash_bytes((const unsigned char *) key, (int) hashed_length));
-
-	return hash_combine(hash, hashed_length) % WATCH_PLACES;
-}
-
-WatchSleepers *watch_sleepers(uint32 place)
-{
-	return &ring->sleepers[place % WATCH_SLEEPERS];
-}
-
-void watch_call(WatchSleepers *sleepers)
-{
-	pg_atomic_fetch_add_u64(&sleepers->calls, 1);
-	ConditionVariableSignal(&sleepers->queue);
-}
-
-/* Once for each call: a watcher that wakes is at the end of the queue again, so they would wake each other for ever. */
-void watch_pass_on(WatchSleepers *sleepers, uint64 *calls)
-{
-	uint64 now = pg_atomic_read_u64(&sleepers->calls);
-
-	if (now == *calls)
-		return;
-	*calls = now;
-	ConditionVariableSignal(&sleepers->queue);
-	ConditionVariableSignal(&sleepers->queue);
-}
-
-WatchCursor watch_quiet_through(WatchSleepers *sleepers, uint64 calls)
-{
-	WatchCursor quiet;
-
-	quiet.position = pg_atomic_read_u64(&ring->woken_end);
-	pg_read_barrier();
-	quiet.revision = pg_atomic_read_u64(&ring->woken_through);
-	pg_read_barrier();
-	return pg_atomic_read_u64(&sleepers->calls) == calls ? quiet : (WatchCursor){0};
-}
-
-void watch_wake_all(void)
-{
-	if (watch_ring() == NULL)
-		return;
-	for (int i = 0; i < WATCH_SLEEPERS; i++)
-		watch_call(&ring->sleepers[i]);
-}
-
-static void wake_for_key(const WatchHead *head, const char *partition, bool woken[WATCH_SLEEPERS])
-{
-	const char *key = partition + head->partition_length;
-
-	for (uint32 length = 0; length <= Min(head->key_length, WATCH_HASHED_MAX); length++)
-	{
-		uint32 place;
-
-		if (pg_atomic_read_u32(&ring->watchers[length]) == 0)
-			continue;
-		place = watch_place(partition, head->partition_length, key, length);
-		if (pg_atomic_read_u32(&ring->at_place[place]) == 0 || woken[place % WATCH_SLEEPERS])
-			continue;
-		watch_call(watch_sleepers(place));
-		woken[place % WATCH_SLEEPERS] = true;
-	}
-}
-
-static bool are_there_watchers(void)
-{
-	for (int i = 0; i <= WATCH_HASHED_MAX; i++)
-		if (pg_atomic_read_u32(&ring->watchers[i]) > 0)
-			return true;
-	return false;
-}
-
-static void wake_for_events(const char *events, uint64 length)
-{
-	bool woken[WATCH_SLEEPERS] = {false};
-
-	for (uint64 at = 0; at < length;)
-	{
-		WatchHead head;
-
-		memcpy(&head, events + at, sizeof(head));
-		if (head.kind == WATCH_CLEAR || head.kind == WATCH_CLEAR_ALL)
-		{
-			watch_wake_all();
-			return;
-		}
-		if (head.kind != WATCH_VOID)
-			wake_for_key(&head, events + at + sizeof(head), woken);
-		at += head.length;
-	}
-}
-
-void watch_wake(const char *events, uint64 length)
-{
-	if (watch_ring() == NULL)
-		return;
-	pg_memory_barrier(); /* a watcher that is not counted yet will find the events */
-	if (length > 0 && are_there_watchers())
-		wake_for_events(events, length);
-	pg_write_barrier();
-	pg_atomic_write_u64(&ring->woken_through, pg_atomic_read_u64(&ring->through));
-	pg_write_barrier();
-	pg_atomic_write_u64(&ring->woken_end, pg_atomic_read_u64(&ring->end));
 }
 
 /* ---------------------------------------------------------------- readers */

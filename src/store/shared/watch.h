@@ -1,5 +1,5 @@
 /*
- * watch.h - a shared-memory ring buffer of recent key changes, and the watchers that wait for them.
+ * watch.h - a shared-memory ring buffer of recent key changes.
  *
  * The apply worker appends changes after it commits them and before it reports them as applied (H1).  A reader copies data
  * first, then checks that the writer has not overwritten it (H3).  Positions are byte offsets that never decrease.  The rules
@@ -11,7 +11,6 @@
 #include "postgres.h"
 
 #include "port/atomics.h"
-#include "storage/condition_variable.h"
 
 typedef enum WatchKind
 {
@@ -34,18 +33,6 @@ typedef struct WatchHead
 	uint64 create_revision;
 } WatchHead;
 
-/* A watcher's wait queue is chosen by hashing its partition and the first WATCH_HASHED_MAX bytes of its prefix. */
-#define WATCH_SLEEPERS 1024
-#define WATCH_HASHED_MAX 32
-/* Watchers are counted in finer buckets.  Otherwise, with a thousand prefixes, most changes would cause a spurious wakeup. */
-#define WATCH_PLACES (64 * WATCH_SLEEPERS)
-
-typedef struct WatchSleepers
-{
-	ConditionVariable queue;
-	pg_atomic_uint64 calls; /* number of wakeups requested for this queue */
-} WatchSleepers;
-
 typedef struct WatchRing
 {
 	uint64 size; /* constant; 0 if the ring is disabled */
@@ -54,14 +41,8 @@ typedef struct WatchRing
 	pg_atomic_uint64 end;
 	pg_atomic_uint64 base;    /* the ring has every event after this revision ... */
 	pg_atomic_uint64 through; /* ... up to and including this one */
-	/* The values of end and through at the last wakeup, or 0 if there has been none since the ring was reset. */
-	pg_atomic_uint64 woken_end;
-	pg_atomic_uint64 woken_through;
-	/* The number of watchers, by the hashed length of their prefix ... */
-	pg_atomic_uint32 watchers[WATCH_HASHED_MAX + 1];
-	pg_atomic_uint32 at_place[WATCH_PLACES]; /* ... and by watch_place() */
-	pg_atomic_uint32 clients;                /* the number of watchers that are not background workers */
-	WatchSleepers sleepers[WATCH_SLEEPERS];
+	/* The number of watchers that are not background workers. */
+	pg_atomic_uint32 clients;
 } WatchRing;
 
 extern Size watch_shmem_size(void);
@@ -76,9 +57,8 @@ extern WatchRing *watch_ring(void);
 extern void watch_begin(uint64 applied);
 /* Appends events, and marks the ring as complete up to the given revision. */
 extern void watch_put(const char *events, uint64 length, uint64 through);
-/* These wake all watchers, or those that the events may concern.  The wakeup spreads through watch_pass_on(). */
+/* Any process may call this.  It is in watchers.c, which the simulator does without. */
 extern void watch_wake_all(void);
-extern void watch_wake(const char *events, uint64 length);
 
 /* ---- watchers */
 
@@ -93,22 +73,5 @@ typedef struct WatchCursor
 extern bool watch_find(WatchCursor *cursor, uint64 revision);
 /* Copies n bytes out of the ring.  Returns false if they may have been overwritten. */
 extern bool watch_copy(uint64 position, void *to, uint64 n);
-
-extern uint32 watch_hashed_length(uint32 prefix_length);
-extern uint32 watch_place(const char *partition, uint32 partition_length, const char *key,
-						  uint32 hashed_length);
-extern WatchSleepers *watch_sleepers(uint32 place);
-/* Wakes the first watcher in the queue, which passes the wakeup on. */
-extern void watch_call(WatchSleepers *sleepers);
-/*
- * A watcher must call this first whenever it wakes up or stops waiting (H5).  *calls counts the wakeups that it has already
- * passed on, or that preceded its wait.
- */
-extern void watch_pass_on(WatchSleepers *sleepers, uint64 *calls);
-/*
- * For a watcher that has scanned the ring since wakeup number "calls", returns the point up to which no event concerns it (H8).
- * The result is all zeros if that is unknown.
- */
-extern WatchCursor watch_quiet_through(WatchSleepers *sleepers, uint64 calls);
 
 #endif /* PAXOSKV_SHARED_WATCH_H */

@@ -13,18 +13,30 @@ static void give_last(WatchAnswer *answer, uint64 seen)
 		answer->host->give(answer, &answer->last, seen);
 }
 
+static void hold(WatchAnswer *answer, WatchRow row)
+{
+	if (answer->held != NULL)
+		pfree(answer->held);
+	answer->held = NULL;
+	answer->last = row;
+	if (row.key == NULL)
+		return;
+	answer->held = palloc((Size) row.key_length + row.value_length);
+	answer->last.key = memcpy(answer->held, row.key, row.key_length);
+	answer->last.value = memcpy(answer->held + row.key_length, row.value, row.value_length);
+}
+
 /* ---------------------------------------------------------------- all keys */
 
 /* A watcher that has only a part of the listing must begin anew. */
 void watch_answer_list(WatchAnswer *answer, WatchRow row)
 {
 	give_last(answer, 0);
-	answer->last = row;
+	hold(answer, row);
 }
 
 static void list_all(WatchAnswer *answer)
 {
-	answer->host->forget(answer);
 	answer->last = (WatchRow){.kind = "clear"};
 	answer->seen = answer->host->list(answer);
 }
@@ -66,7 +78,7 @@ static void add_change(WatchAnswer *answer, WatchRow row)
 	if (answer->last.kind != NULL && answer->last.revision != row.revision)
 		answer->seen = answer->last.revision;
 	give_last(answer, answer->seen);
-	answer->last = row;
+	hold(answer, row);
 	answer->bytes += row.key_length + row.value_length;
 	answer->rows++;
 }
@@ -98,8 +110,7 @@ static bool add_changes(WatchAnswer *answer, uint64 position, uint64 through)
 			return false;
 		if (is_watched(answer, &head, copy + sizeof(head)))
 			add_change(answer, row_of_event(&head, copy + sizeof(head)));
-		else
-			pfree(copy);
+		pfree(copy);
 		position += head.length;
 	}
 	/* The ring may end before what the watcher has seen, if this node was given an older table. */
@@ -122,11 +133,35 @@ static bool wait_for_changes(WatchAnswer *answer)
 	return true;
 }
 
+bool watch_answer_recall(WatchAnswer *answer, WatchRow row)
+{
+	answer->has_more = is_full(answer) && row.revision != answer->last.revision;
+	if (!answer->has_more)
+		add_change(answer, row);
+	return !answer->has_more;
+}
+
+/* The rows from the ring may end within a revision, so this starts over if there are any. */
+static void answer_from_table(WatchAnswer *answer, int64 after)
+{
+	uint64 through;
+
+	answer->host->forget(answer);
+	if (answer->rows > 0)
+		answer->seen = (uint64) after;
+	answer->last.kind = NULL;
+	answer->bytes = answer->rows = 0;
+	if (after < 0 || answer->host->recall == NULL || (through = answer->host->recall(answer)) == 0)
+		list_all(answer);
+	else
+		answer->seen = answer->has_more ? answer->last.revision : through;
+}
+
 void watch_answer(WatchAnswer *answer, int64 after)
 {
 	answer->seen = (uint64) Max(after, 0);
-	if (after < 0 || !wait_for_changes(answer))
-		list_all(answer);
+	if (after < (int64) answer->since || !wait_for_changes(answer))
+		answer_from_table(answer, after);
 	if (answer->last.kind == NULL)
 		answer->last = (WatchRow){.kind = "idle"};
 	give_last(answer, answer->seen);

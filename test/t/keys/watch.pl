@@ -144,7 +144,7 @@ $cluster->query(1, q{SELECT count(paxos_put('idle/' || i || '/', 'x')) FROM gene
 is(join(' ', map { $_->await($cluster->patience)->{rows}[0] } @sleepers), join(' ', ('put') x 20), '... and their own keys do');
 $_->close for @sleepers;
 
-# Prefixes that begin alike for so long share their place to sleep.
+# These prefixes differ only in their last byte.
 my $long = 'a/long/way/down/to/the/keys/of/one/service';
 my @neighbours = map { $cluster->client(1) } 0 .. 5;
 $seen = $cluster->put(1, 'other', 6);
@@ -154,7 +154,7 @@ for my $i (reverse 0 .. 5)
 {
 	$cluster->put(1, "$long/$i", $i);
 	is($neighbours[$i]->await($cluster->patience)->{rows}[0], $i, "a change wakes its watcher among $i others");
-	ok(wait_for_sleepers('neighbour', $i), '... which go back to sleep') if $i > 0;
+	ok(wait_for_sleepers('neighbour', $i), '... which sleep on') if $i > 0;
 }
 
 # ---- a history that is gone, a clear, a restart, another node
@@ -182,5 +182,16 @@ $cluster->wait_until_equal;
 turn(2, \%moving, 'flags/', '10 ms') for 1 .. 3;
 is(show(\%moving), join(' ', split /\n/, $cluster->query(3, q{SELECT key || '=' || value FROM paxos_prefix('flags/') ORDER BY key COLLATE "C"})),
 	'a copy that went from node to node, one of them killed, is what the store has');
+
+# ---- a node that loses the majority
+
+$seen = $cluster->query(1, 'SELECT paxos_sync()');
+my ($confirmed, $local) = map { $cluster->client(1) } 1, 2;
+$confirmed->send("SELECT kind AS stranded FROM paxos_watch($seen, 'flags/', '1 h')");
+$local->send("SELECT kind AS stranded FROM paxos_watch($seen, 'flags/', '1 h', consistency => 'local')");
+wait_for_sleepers('stranded', 2);
+$cluster->kill($_) for 2, 3;
+is($confirmed->await($cluster->patience)->{state}, '53000', 'a watch ends when its node refuses reads');
+ok(wait_for_sleepers('stranded', 1), '... unless it is local');
 
 done_testing();

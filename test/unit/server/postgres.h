@@ -57,21 +57,8 @@ static inline void pg_atomic_write_u64(pg_atomic_uint64 *atomic, uint64 value)
 
 #define pg_atomic_init_u64(atomic, number) ((atomic)->value = (number))
 #define pg_atomic_init_u32(atomic, number) ((atomic)->value = (number))
-#define pg_atomic_read_u32(atomic) ((atomic)->value)
-#define pg_atomic_fetch_add_u64(atomic, number) ((atomic)->value += (number))
 #define pg_read_barrier()
 #define pg_write_barrier()
 #define pg_memory_barrier()
-
-/* Nobody sleeps here. */
-typedef struct ConditionVariable
-{
-	char unused;
-} ConditionVariable;
-
-#define ConditionVariableInit(sleepers)
-#define ConditionVariableSignal(sleepers) ((void) (sleepers))
-#define hash_bytes(bytes, length) ((uint32) ((length) == 0 ? 0 : (bytes)[0]))
-#define hash_combine(a, b) ((a) *31 + (b))
 
 #endif /* POSTGRES_H */

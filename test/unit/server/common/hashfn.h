@@ -1,1 +1,0 @@
-/* See postgres.h in this folder. */
