@@ -163,6 +163,18 @@ FROM paxoskv.kv
 WHERE kv.partition OPERATOR(pg_catalog.<>) ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:history,paxoskv:leases}'::pg_catalog.text[])
 	AND paxoskv.owns(kv.partition, kv.key) AND paxoskv.may_read(kv.partition, kv.key);
 
+-- ---------------------------------------------------------------- request IDs
+
+CREATE FUNCTION @extschema@.paxos_request_id()
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxos_request_id'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_request_id() IS
+	'returns a new request ID, whose outcome paxos_outcome() can settle even after older IDs have been forgotten';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_request_id() FROM PUBLIC;
+
 -- ---------------------------------------------------------------- predefined roles
 
 -- An administrator may have dropped or renamed a predefined role.
@@ -174,6 +186,7 @@ BEGIN
 	END IF;
 	IF pg_catalog.to_regrole('paxoskv_writer') IS NOT NULL THEN
 		GRANT EXECUTE ON FUNCTION
+			@extschema@.paxos_request_id(),
 			@extschema@.paxos_put(text, text, interval, text, text),
 			@extschema@.paxos_put(text, anyelement, interval, text, text),
 			@extschema@.paxos_put_bytea(text, bytea, interval, text, text),

@@ -310,6 +310,11 @@ RETURNS jsonb
 AS 'MODULE_PATHNAME', 'paxos_txn'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+CREATE FUNCTION @extschema@.paxos_request_id()
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxos_request_id'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
 CREATE FUNCTION @extschema@.paxos_outcome(
 	request_id text, give_up boolean DEFAULT false, OUT outcome text, OUT revision bigint)
 RETURNS record
@@ -357,6 +362,8 @@ COMMENT ON FUNCTION @extschema@.paxos_cas_revision(paxoskv.key_text, bigint, any
 	'compare-and-swap: sets a key if it has the expected revision (0: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_txn(jsonb, jsonb, jsonb, text) IS
 	'checks several keys and runs one of two lists of operations, atomically; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_request_id() IS
+	'returns a new request ID, whose outcome paxos_outcome() can settle even after older IDs have been forgotten';
 COMMENT ON FUNCTION @extschema@.paxos_outcome(text, boolean) IS
 	'reports the outcome for a request ID or command name: applied, not applied or unknown; give_up prevents it from being applied later';
 
@@ -778,6 +785,7 @@ REVOKE ALL ON FUNCTION
 	@extschema@.paxos_cas(paxoskv.key_text, anyelement, text, text, text),
 	@extschema@.paxos_cas_revision(paxoskv.key_text, bigint, anyelement, text, text),
 	@extschema@.paxos_txn(jsonb, jsonb, jsonb, text),
+	@extschema@.paxos_request_id(),
 	@extschema@.paxos_outcome(text, boolean),
 	@extschema@.paxos_get(text, text, text),
 	@extschema@.paxos_get_row(text, text, text),
@@ -2216,7 +2224,7 @@ BEGIN
 		('paxoskv_writer', 'paxoskv: reads and writes keys, and uses leases', '{paxoskv_reader}',
 			'{paxos_put, paxos_put_bytea, paxos_batch, paxos_batch_json, paxos_insert, paxos_update, paxos_cas, paxos_cas_revision,
 				paxos_txn, paxos_delete, paxos_delete_prefix, paxos_delete_range, paxos_outcome, paxos_execute, paxos_lease,
-				paxos_lease_put, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_increment}'),
+				paxos_lease_put, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_increment, paxos_request_id}'),
 		('paxoskv_locker', 'paxoskv: takes locks', '{}',
 			'{paxos_lock, paxos_try_lock, paxos_unlock, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_sync}'),
 		('paxoskv_monitor', 'paxoskv: sees status and statistics', '{pg_monitor}', '{paxos_sync}'),

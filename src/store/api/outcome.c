@@ -10,9 +10,11 @@
 #include "store/api/arguments.h"
 #include "store/api/result.h"
 #include "store/client/request_history.h"
+#include "store/shards/request_id.h"
 #include "store/shards/route.h"
 
 PG_FUNCTION_INFO_V1(paxos_outcome);
+PG_FUNCTION_INFO_V1(paxos_request_id);
 
 static const char *const outcome_names[] = {
 	[CLIENT_APPLIED] = "applied", [CLIENT_NOT_APPLIED] = "not applied", [CLIENT_UNKNOWN] = "unknown"};
@@ -67,15 +69,18 @@ static ClientOutcome find_outcome(TextArgument id, bool gives_up, uint64 *revisi
 {
 	ClientOutcome outcome;
 	uint64 number;
+	uint64 unused_after;
 
 	if (gives_up)
 		give_up(id);
 	client_wait_for_read(READ_LINEARIZABLE);
 	outcome = client_outcome(id.data, id.length, revision);
-	if (outcome == CLIENT_APPLIED || parse_command_name(id.data, id.length, &number, &number) ||
-		shard_state() == NULL)
+	if (outcome == CLIENT_APPLIED || parse_command_name(id.data, id.length, &number, &number))
 		return outcome;
-	return shard_outcome(id, gives_up, revision);
+	unused_after = client_request_unused_after(id.data, id.length);
+	if (shard_state() != NULL)
+		return shard_outcome(id, gives_up, revision);
+	return request_id_is_made_after(id, NULL, 0, unused_after) ? CLIENT_NOT_APPLIED : outcome;
 }
 
 Datum paxos_outcome(PG_FUNCTION_ARGS)
@@ -96,4 +101,11 @@ Datum paxos_outcome(PG_FUNCTION_ARGS)
 	row_add_text_or_null(&row, outcome_names[outcome]);
 	row_add_int64_or_null(&row, revision);
 	return row_as_result(&row, fcinfo);
+}
+
+Datum paxos_request_id(PG_FUNCTION_ARGS)
+{
+	client_require_preloaded();
+	client_require_database();
+	PG_RETURN_TEXT_P(cstring_to_text(request_id_make()));
 }

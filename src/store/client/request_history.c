@@ -294,6 +294,26 @@ static ClientOutcome request_outcome(const char *request_id, uint32 length, uint
 	return remembered.kind == REMEMBERED_GIVEN_UP ? CLIENT_NOT_APPLIED : CLIENT_UNKNOWN;
 }
 
+uint64 client_request_unused_after(const char *request_id, uint32 length)
+{
+	struct remembered remembered;
+	uint64 revision = PG_UINT64_MAX;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	/* An ID that could not be decoded looks like a fence, but has no revision. */
+	if (find_request(request_id, length, &remembered) && remembered.kind != REMEMBERED_COMMAND &&
+		remembered.revision != 0)
+	{
+		Lookup lookup = look_up("state", NULL, 0);
+
+		if (HeapTupleIsValid(lookup.tuple))
+			revision = (uint64) DatumGetInt64(present(&lookup, STATE_NEWEST_DROPPED));
+		end_lookup(&lookup);
+	}
+	PopActiveSnapshot();
+	return revision;
+}
+
 ClientOutcome client_outcome(const char *request_id, uint32 length, uint64 *revision)
 {
 	ClientOutcome outcome;

@@ -19,6 +19,12 @@ extern bool client_look_up_request(const char *request_id, uint32 length, struct
 /* N13: returns the oldest struct remembered after that revision in the active snapshot, and whether any ID has ever expired. */
 extern List *client_requests_after(uint64 after, int max_count, bool *have_expired);
 
+/*
+ * O6: if the ID has been given up, returns a revision after which no command with it has taken effect here, or ever will.  Otherwise
+ * returns PG_UINT64_MAX.
+ */
+extern uint64 client_request_unused_after(const char *request_id, uint32 length);
+
 /* The node whose session that is; 0 unless the session is open. */
 extern uint32 client_node_of_session(uint64 session);
 

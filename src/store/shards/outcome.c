@@ -5,6 +5,7 @@
 
 #include "store/client/request_history.h"
 #include "store/shards/directory.h"
+#include "store/shards/request_id.h"
 #include "store/shards/route.h"
 
 void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply)
@@ -31,6 +32,45 @@ void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply)
 	shard_write_number(&reply->fields,
 					   outcome == CLIENT_NOT_APPLIED && have_expired ? CLIENT_UNKNOWN : outcome);
 	shard_write_number(&reply->fields, revision);
+	shard_write_number(&reply->fields, client_request_unused_after(id.data, id.length));
+	shard_write_number(&reply->fields, client_applied_revision());
+}
+
+typedef struct OutcomeReply
+{
+	ClientOutcome outcome;
+	uint64 revision;
+	/* A node of 0.5.0 sends neither of these. */
+	uint64 unused_after;
+	uint64 applied_revision;
+} OutcomeReply;
+
+static bool ask(ShardCall *call, TextArgument id, bool gives_up, OutcomeReply *reply)
+{
+	call->method = METHOD_OUTCOME;
+	shard_write_text(&call->arguments, (struct shard_text){id.data, id.length});
+	shard_write_number(&call->arguments, gives_up);
+	if (!shard_try_call(call))
+		return false;
+	*reply = (OutcomeReply){.unused_after = PG_UINT64_MAX};
+	reply->outcome = (ClientOutcome) shard_read_small(&call->reply, CLIENT_UNKNOWN);
+	reply->revision = shard_read_number(&call->reply);
+	if (call->reply.rest.length > 0)
+	{
+		reply->unused_after = shard_read_number(&call->reply);
+		reply->applied_revision = shard_read_number(&call->reply);
+	}
+	shard_check_message(&call->reply);
+	return true;
+}
+
+/* Any ID will do for that. */
+uint64 shard_ask_revision(const struct shard_member *shard, uint64 timeout_ms)
+{
+	ShardCall call = {.shard = shard, .probe_ms = timeout_ms};
+	OutcomeReply reply;
+
+	return ask(&call, (TextArgument){"-", 1}, false, &reply) ? reply.applied_revision : 0;
 }
 
 /* One shard that has applied it settles the question, even if others cannot be reached. */
@@ -42,23 +82,20 @@ static ClientOutcome ask_all(const struct shard_directory *directory, TextArgume
 
 	for (uint32 i = 0; i < directory->n_members; i++)
 	{
-		ShardCall call = {.shard = &directory->members[i], .method = METHOD_OUTCOME};
-		ClientOutcome answer;
+		ShardCall call = {.shard = &directory->members[i]};
+		OutcomeReply reply;
 
-		shard_write_text(&call.arguments, (struct shard_text){id.data, id.length});
-		shard_write_number(&call.arguments, gives_up);
-		if (!shard_try_call(&call))
+		if (!ask(&call, id, gives_up, &reply))
 		{
 			failed = call;
 			continue;
 		}
-		answer = (ClientOutcome) shard_read_small(&call.reply, CLIENT_UNKNOWN);
-		*revision = shard_read_number(&call.reply);
-		shard_check_message(&call.reply);
-		if (answer == CLIENT_APPLIED)
-			return answer;
-		if (answer == CLIENT_UNKNOWN)
-			outcome = answer;
+		*revision = reply.revision;
+		if (reply.outcome == CLIENT_APPLIED)
+			return CLIENT_APPLIED;
+		if (reply.outcome == CLIENT_UNKNOWN &&
+			!request_id_is_made_after(id, directory, i, reply.unused_after))
+			outcome = CLIENT_UNKNOWN;
 	}
 	if (failed.shard != NULL)
 		shard_raise_failure(&failed);

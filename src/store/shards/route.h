@@ -107,6 +107,8 @@ extern void shard_serve_read(struct shard_reader *arguments, ShardReply *reply);
 
 /* N13: as client_outcome() of a request ID, but for all shards. */
 extern ClientOutcome shard_outcome(TextArgument request_id, bool gives_up, uint64 *revision);
+/* O6: returns a revision that the shard has reached, or 0 if it does not tell in time. */
+extern uint64 shard_ask_revision(const struct shard_member *shard, uint64 timeout_ms);
 extern void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply);
 
 #endif /* PAXOSKV_SHARDS_ROUTE_H */

@@ -1,0 +1,102 @@
+# What a client can resume after an interruption, with and without shards: a watch of keys that have a history (H9), and a request whose
+# outcome it does not know, although older IDs have expired (O6).
+
+use strict;
+use warnings;
+
+use PaxosKV::Shards;
+use Test::More;
+
+my $store = PaxosKV::Shards->new(shards => 2, join => 0);
+my $kept = 20;
+
+sub on { my ($shard, $sql) = @_; return $store->query($shard, $sql); }
+sub new_id { return on($_[0], 'SELECT paxos_request_id()'); }
+sub give_up { return on($_[0], "SELECT outcome FROM paxos_outcome('$_[1]', give_up => true)"); }
+
+sub expire_ids
+{
+	my ($partition) = @_;
+	return on('a', "SELECT count(paxos_put('k', '', '$partition', gen_random_uuid()::text)) FROM generate_series(1, 6 * $kept)");
+}
+
+# Only a server without paxoskv lets us lower the number of IDs in the stored configuration.
+for my $cluster (map { $store->shard($_) } $store->names)
+{
+	$cluster->query(1, q{SELECT paxos_delete('k')});    # forms the cluster
+	$cluster->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = ''");
+	$cluster->node(1)->restart;
+	$cluster->query(1, sprintf q{UPDATE paxoskv.state SET config = overlay(config PLACING '\x%02x000000' FROM 26)}, $kept);
+	$cluster->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'");
+	$cluster->node(1)->restart;
+	$cluster->wait_until_formed;
+}
+
+my $unsharded_id;
+subtest 'outcomes without shards' => sub {
+	my $forgotten = new_id('a');
+	on('a', "SELECT paxos_put('k', '', request_id => '$forgotten')");
+	expire_ids('default');
+	is(give_up('a', $forgotten), 'unknown', 'a write that was applied and forgotten is unknown');
+	is(give_up('a', 'made by the client'), 'unknown', 'as is an ID that says nothing about its age');
+	my ($lost, $applied) = (new_id('a'), new_id('a'));
+	isnt($lost, $applied, 'IDs differ even if nothing was written in between');
+	on('a', "SELECT paxos_put('k', '', request_id => '$applied')");
+	is(on('a', "SELECT outcome FROM paxos_outcome('$lost')"), 'unknown', 'a recent write may still arrive');
+	is(give_up('a', $lost), 'not applied', 'until it is given up');
+	ok(!$store->try('a', "SELECT paxos_put('k', '', request_id => '$lost')")->{ok}, 'and then it is refused');
+	is(give_up('a', $applied), 'applied', 'giving up does not change an applied one');
+	is(give_up('a', $lost =~ s/\.\w+:/$_:/r), 'unknown', "an ID with the revision \"$_\" is unknown") for '', '.', '.-1', '.x', '.' . 'f' x 20;
+
+	on('b', q{SELECT count(paxos_put('k', '')) FROM generate_series(1, 500); SELECT paxos_delete('k')});
+	my $foreign = new_id('b');
+	on('a', "SELECT paxos_put('k', '', request_id => '$foreign')");
+	expire_ids('default');
+	is(give_up('a', $foreign), 'unknown', "another cluster's revision proves nothing");
+	$unsharded_id = new_id('a');
+};
+
+$store->add($_) for $store->names;
+on('a', q{SELECT paxos_put('k', '', 'far'); SELECT paxos_move_range('b', 'far')});
+$store->wait_until_settled;
+
+subtest 'outcomes with shards' => sub {
+	for my $partition ('default', 'far')
+	{
+		my $forgotten = new_id('b');
+		on('a', "SELECT paxos_put('k', '', '$partition', '$forgotten')");
+		expire_ids($partition);
+		is(give_up('a', $forgotten), 'unknown', "a forgotten write to \"$partition\" is unknown");
+	}
+	is(give_up('b', $unsharded_id), 'unknown', 'as is an ID from before the shards');
+	for my $shard ($store->names)
+	{
+		my $session = $store->shard($shard)->client(1);
+		my ($lost, $applied) = @{ $session->ask('SELECT paxos_request_id() FROM generate_series(1, 2)')->{rows} };
+		on('a', "SELECT paxos_put('k', '', 'far', '$applied')");
+		is(give_up('a', $lost) . ', ' . give_up('b', $applied), 'not applied, applied', "recent IDs from shard $shard are settled");
+	}
+};
+
+subtest 'a watch' => sub {
+	on('a', q{SELECT paxos_keep_history('', '1 day', partition => 'moving')});
+	my $after = on('a', q{SELECT paxos_put('b', '1', 'moving')});
+	on('a', q{SELECT paxos_put('a', '2', 'moving'); SELECT paxos_move_range('b', 'moving'); SELECT paxos_delete('b', 'moving')});
+	my $rows = "FROM paxos_watch($after, '', '0', 'moving')";
+	is(on($_, "SELECT string_agg(concat_ws(' ', kind, key, value), ', ') $rows"), 'put a 2, delete b 1', "resumes after a move, through shard $_")
+	  for $store->names;
+
+	my $watcher = $store->shard('b')->client(1);
+	$watcher->send('SELECT kind, key FROM paxos_watch(' . on('b', "SELECT max(seen) $rows") . q{, '', '1 h', 'moving')});
+	on('a', q{SELECT paxos_move_range('a', 'moving'); SELECT paxos_put('c', '3', 'moving')});
+	my $answer = ($store->shard('b')->answers_of($watcher))[0];
+	unlike("@{ $answer->{rows} }", qr/clear/, 'a waiting watcher follows a move without a listing');
+	like("@{ $answer->{rows} }", qr/^(put\tc|idle\t\S*)$/, 'and hears nothing twice');
+};
+
+subtest 'a shard that is down' => sub {
+	$store->shard('b')->stop(1);
+	like($store->shard('a')->client(1)->ask('SELECT paxos_request_id()')->{rows}[0], qr/\.0:/, 'does not keep others from making IDs');
+};
+
+done_testing();
