@@ -164,6 +164,7 @@ typedef struct ConsensusWorker
 	struct Credentials *credentials;
 	struct SnapshotJobs *jobs; /* snapshot.c */
 	struct Receiver *receiver;
+	int n_failed_snapshots; /* received since the last success, not counting sources that were busy */
 	struct Sender *sender;
 } ConsensusWorker;
 

@@ -7,7 +7,6 @@
 #include "storage/proc.h"
 
 #include "store/consensus/consensus.h"
-#include "store/consensus/snapshot.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
@@ -47,6 +46,12 @@ static bool is_stuck(const ConsensusWorker *consensus, pg_atomic_uint64 *turn_ms
 		   pg_atomic_read_u64(turn_ms) + Max(KEEPER_TIMEOUTS * (uint64) timeout_ms, KEEPER_MIN_MS);
 }
 
+/* A single failure can be that of a source which is restarting. */
+static bool snapshots_keep_failing(const ConsensusWorker *consensus)
+{
+	return consensus->n_failed_snapshots >= 2 && (consensus->status.behind != 0 || primary_cannot_replay());
+}
+
 static uint32 status_vitals(void)
 {
 	const NodeStatus *status = &paxos_shared->status;
@@ -80,7 +85,7 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		vitals |= VITAL_STORAGE_FAILS;
 	if (consensus->sync_overdue)
 		vitals |= VITAL_LOG_HANGS;
-	if (receive_keeps_failing(consensus))
+	if (snapshots_keep_failing(consensus))
 		vitals |= VITAL_SNAPSHOTS_FAIL;
 	if (apply_lags(consensus) || slow_disk_lags(consensus))
 		vitals |= VITAL_APPLY_LAGS;

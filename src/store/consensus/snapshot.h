@@ -66,8 +66,6 @@ extern bool snapshot_end_old_workers(ConsensusWorker *consensus);
 extern void receive_start(ConsensusWorker *consensus);
 /* connected: there are others, and a core. */
 extern void receive_step(ConsensusWorker *consensus, bool connected);
-/* Whether this node needs a snapshot, and has repeatedly failed to load one. */
-extern bool receive_keeps_failing(const ConsensusWorker *consensus);
 extern uint64 receive_next_deadline(ConsensusWorker *consensus);
 extern void receive_stream_open(ConsensusWorker *consensus);
 extern bool receive_stream_bytes(ConsensusWorker *consensus, const uint8 *bytes, uint32 length);

@@ -20,7 +20,6 @@
 #include "libs/command/clone.h"
 #include "libs/command/snapshot_format.h"
 #include "store/consensus/snapshot.h"
-#include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 
@@ -63,7 +62,6 @@ struct Receiver
 	bool ended; /* the stream; "reason" says why */
 	uint64 retry_ms;
 	uint64 pause_ms;
-	int n_failures;         /* since the last success, not counting sources that were busy */
 	uint64 queued_until_ms; /* a source that was busy is passed over until then */
 	uint64 full_until_ms;   /* the log had no space for its record: when it is tried again */
 	BackgroundWorkerHandle *worker;
@@ -284,7 +282,7 @@ static void fail(ConsensusWorker *consensus, const char *reason)
 	if (!own_fault)
 		note_failure(consensus, consensus->receiver->source, was_busy);
 	consensus->receiver->replace |= own_fault;
-	consensus->receiver->n_failures += !was_busy;
+	consensus->n_failed_snapshots += !was_busy;
 	consensus->receiver->pause_ms = Min(Max(2 * consensus->receiver->pause_ms, SNAPSHOT_RETRY_MS),
 										consensus->receiver->is_staging ? STAGED_RETRY_MAX_MS : RETRY_MAX_MS);
 	consensus->receiver->retry_ms = consensus->now_ms + consensus->receiver->pause_ms;
@@ -463,7 +461,7 @@ static void succeed(ConsensusWorker *consensus)
 	memset(consensus->receiver->failed, 0, sizeof(consensus->receiver->failed));
 	consensus->receiver->replace = consensus->receiver->waited = false;
 	consensus->receiver->pause_ms = 0;
-	consensus->receiver->n_failures = 0;
+	consensus->n_failed_snapshots = 0;
 	snapshot_end_job(side_of(SNAPSHOT_RECEIVING));
 	release(consensus, true);
 }
@@ -707,13 +705,6 @@ void receive_step(ConsensusWorker *consensus, bool connected)
 		answer_asked(consensus, false,
 					 formation_alone(&consensus->formation) ? "This cluster has no other node."
 															: "The cluster has not formed.");
-}
-
-/* A single failure can be that of a source which is restarting. */
-bool receive_keeps_failing(const ConsensusWorker *consensus)
-{
-	return consensus->receiver != NULL && consensus->receiver->n_failures >= 2 &&
-		   (consensus->status.behind != 0 || primary_cannot_replay());
 }
 
 uint64 receive_next_deadline(ConsensusWorker *consensus)
