@@ -140,7 +140,8 @@ static void try_patched_command(const uint8_t *data, size_t size)
 		 .value_kind = VALUE_TEXT,
 		 .partition = "part",
 		 .key = "key",
-		 .value = "value"},
+		 .value = "value",
+		 .ttl_ms = 5000},
 		{.kind = OPERATION_DELETE, .partition = "", .key = "key"},
 		{.kind = OPERATION_CLEAR, .partition = "part", .key = ""},
 		{.kind = OPERATION_CLEAR_ALL, .partition = "", .key = "cluster"},
@@ -171,18 +172,21 @@ static void try_patched_rows(const uint8_t *data, size_t size)
 	const uint32_t row_bytes = sizeof(row) - 1;
 	const uint32_t key_bytes = sizeof(key) - 1;
 	const struct operation operations[] = {
-		{OPERATION_CHECK, VALUE_NONE, PRECONDITION_DEFINITION, 0, 0, 0, 0, 8, "", "", "", hash},
-		{OPERATION_CHECK, VALUE_NONE, PRECONDITION_TABLE, 0, 1, 0, 0, 8, "t", "", "", hash},
-		{OPERATION_ROW_DELETE, VALUE_NONE, PRECONDITION_ROW, 0, 1, key_bytes, 0, 16, "t", key, "", hash},
+		{OPERATION_CHECK, VALUE_NONE, PRECONDITION_DEFINITION, 0, 0, 0, 0, 8, "", "", "", hash, 0, false},
+		{OPERATION_CHECK, VALUE_NONE, PRECONDITION_TABLE, 0, 1, 0, 0, 8, "t", "", "", hash, 0, false},
+		{OPERATION_ROW_DELETE, VALUE_NONE, PRECONDITION_ROW, 0, 1, key_bytes, 0, 16, "t", key, "", hash, 0,
+		 false},
 		{OPERATION_ROW_UPDATE, VALUE_ROW, PRECONDITION_ROW, 0, 1, key_bytes, row_bytes, 16, "t", key, row,
-		 hash},
-		{OPERATION_ROW_INSERT, VALUE_ROW, PRECONDITION_NONE, 0, 1, 0, row_bytes, 0, "t", "", row, ""},
-		{OPERATION_DEFINE, VALUE_SQL, PRECONDITION_NONE, 0, 0, 0, 4, 0, "", "", "DROP", ""},
-		{OPERATION_STATEMENT, VALUE_TEXT, PRECONDITION_NONE, 0, 0, 16, 2, 0, "", hash, "{}", ""},
-		{OPERATION_CHECK, VALUE_NONE, PRECONDITION_DEFINITION, 0, 0, 0, 0, sizeof(base), "", "", "", base},
+		 hash, 0, false},
+		{OPERATION_ROW_INSERT, VALUE_ROW, PRECONDITION_NONE, 0, 1, 0, row_bytes, 0, "t", "", row, "", 0,
+		 false},
+		{OPERATION_DEFINE, VALUE_SQL, PRECONDITION_NONE, 0, 0, 0, 4, 0, "", "", "DROP", "", 0, false},
+		{OPERATION_STATEMENT, VALUE_TEXT, PRECONDITION_NONE, 0, 0, 16, 2, 0, "", hash, "{}", "", 0, false},
+		{OPERATION_CHECK, VALUE_NONE, PRECONDITION_DEFINITION, 0, 0, 0, 0, sizeof(base), "", "", "", base, 0,
+		 false},
 		{OPERATION_DEFINE, VALUE_SQL, PRECONDITION_NONE, 0, 0, 0, 4, sizeof(inputs) - 1, "", "", "DROP",
-		 inputs},
-		{OPERATION_SEQUENCE, VALUE_NONE, PRECONDITION_NONE, 0, 1, 0, 0, 8, "s", "", "", hash},
+		 inputs, 0, false},
+		{OPERATION_SEQUENCE, VALUE_NONE, PRECONDITION_NONE, 0, 1, 0, 0, 8, "s", "", "", hash, 0, false},
 	};
 	const uint32_t n = sizeof(operations) / sizeof(operations[0]);
 	uint8_t bytes[1024];

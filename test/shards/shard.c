@@ -117,7 +117,8 @@ static struct key_state read_row(const struct shard *shard, const struct operati
 		row = (struct row){NULL, text_of_value(shard->values[key]), shard->revisions[key]};
 	else if (key == NOBODY && (found = find_row(shard, key_of(operation))) != NULL)
 		row = *found;
-	return (struct key_state){row.value.data != NULL, row.revision, 0, row.value.data, row.value.length, 0};
+	return (struct key_state){
+		row.value.data != NULL, row.revision, 0, row.value.data, row.value.length, 0, {0}};
 }
 
 /* ---------------------------------------------------------------- intents */

@@ -171,8 +171,9 @@ static bool consume_number(struct model *m, uint64_t session, uint64_t number)
 static void put(struct model *m, uint64_t slot, const struct operation *o, uint32_t i, int64_t written_at_us)
 {
 	struct table_row *row = &m->table.rows[i];
-	struct hashed_row hashed = {o->partition,    o->partition_length, o->key, o->key_length, o->value,
-								o->value_length, o->value_kind,       slot,   slot,          written_at_us};
+	struct hashed_row hashed = {o->partition, o->partition_length, o->key,        o->key_length,
+								o->value,     o->value_length,     o->value_kind, slot,
+								slot,         written_at_us,       NULL,          0};
 
 	if (row->present)
 		hashed.create_revision = row->create_revision;

@@ -190,9 +190,9 @@ static void test_unknown(void)
 	expect_byte(1, ENTRY_STOP_SIGN, DECODE_UNKNOWN, "a stop sign");
 	expect_byte(1, ENTRY_FENCE, DECODE_MALFORMED, "a fence that is none");
 	expect_byte(OP_START + 4, 0, DECODE_UNKNOWN, "operation kind 0");
-	expect_byte(OP_START + 4, 10, DECODE_UNKNOWN, "operation kind 10");
+	expect_byte(OP_START + 4, 200, DECODE_UNKNOWN, "operation kind 200");
 	expect_byte(OP_START + 5, 2, DECODE_UNKNOWN, "value kind 2");
-	expect_byte(OP_START + 6, 6, DECODE_UNKNOWN, "precondition 6");
+	expect_byte(OP_START + 6, 200, DECODE_UNKNOWN, "precondition 200");
 	expect_byte(OP_START + 7, 3, DECODE_UNKNOWN, "branch 3");
 }
 

@@ -122,9 +122,9 @@ static void test_format(void)
 	is_u64(checked(check(PRECONDITION_EXISTS, number, 1)), DECODE_MALFORMED, "an operand too many");
 	is_u64(checked(check(PRECONDITION_VALUE, NULL, 0)), DECODE_MALFORMED, "no operand");
 	is_u64(checked(check(PRECONDITION_REVISION, number, 8)), DECODE_MALFORMED, "a number cut short");
-	is_u64(checked(check(PRECONDITION_VALUE, "\5", 1)), DECODE_UNKNOWN, "a later comparison");
+	is_u64(checked(check(PRECONDITION_VALUE, "\7", 1)), DECODE_UNKNOWN, "a later comparison");
 	is_u64(checked(check(PRECONDITION_VALUE, "\0", 1)), DECODE_UNKNOWN, "no comparison");
-	is_u64(checked(check(6, number, 9)), DECODE_UNKNOWN, "a later precondition");
+	is_u64(checked(check(200, number, 9)), DECODE_UNKNOWN, "a later precondition");
 	is_u64(checked(clear), DECODE_MALFORMED, "a precondition without a key");
 	get.value_kind = VALUE_TEXT;
 	is_u64(checked(get), DECODE_MALFORMED, "a get with a value");

@@ -10,11 +10,15 @@
 /* Other code trusts the table, so each kind must do what its row says.  This covers kinds that are added later. */
 static void check_kind(uint8_t kind)
 {
-	const struct operation operation = {
-		.kind = kind, .key = "k", .key_length = 1, .value = "5", .value_length = 1};
+	const struct operation operation = {.kind = kind,
+										.key = "k",
+										.key_length = 1,
+										.value = "5",
+										.value_length = 1,
+										.operand = "\3\0\0\0\0\0\0"};
 	const struct operation_type *type = operation_type(&operation);
 	bool is_defined = operation_is_on_one_key(&operation) && !type->is_condition;
-	struct key_state state = {true, 3, 2, "99", 2, 30};
+	struct key_state state = {true, 3, 2, "99", 2, 30, {.ttl_ms = 1000, .since = 3}};
 	char buffer[COMPUTED_VALUE_BYTES];
 	struct operation_result result;
 	enum operation_failure failure =
@@ -30,6 +34,20 @@ static void check_kind(uint8_t kind)
 	ok((state.value == buffer) == type->computes, "%s: computes", type->name);
 	ok((result.row.value != NULL) == type->reads, "%s: reads", type->name);
 	ok(!type->stores || 1 + state.value_length <= evaluate_stored_bytes(&operation), "%s: size", type->name);
+}
+
+/* K12: the keeper's command may arrive after the key has been written again. */
+static void check_late_expiry(void)
+{
+	const struct operation expire = {.kind = OPERATION_EXPIRE, .operand = "\3\0\0\0\0\0\0"};
+	struct key_state renewed = {.exists = true, .revision = 4, .expiry = {.ttl_ms = 1000, .since = 4}};
+	struct key_state lasting = {.exists = true, .revision = 3};
+	struct operation_result result;
+
+	evaluate(&expire, (struct write_context){5, 50, NULL}, &renewed, &result);
+	ok(renewed.exists && result.count == 0, "a key whose TTL has begun again does not expire");
+	evaluate(&expire, (struct write_context){5, 50, NULL}, &lasting, &result);
+	ok(lasting.exists && result.count == 0, "nor does one without a TTL");
 }
 
 static void check_encoding(void)
@@ -60,6 +78,7 @@ int main(void)
 {
 	for (int kind = 0; kind <= UINT8_MAX; kind++)
 		check_kind((uint8_t) kind);
+	check_late_expiry();
 	check_encoding();
 	return done();
 }

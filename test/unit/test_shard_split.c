@@ -60,8 +60,8 @@ static struct outcome run_branch(struct store *store, const struct operation *op
 	{
 		struct key_state none = {0};
 		struct key_state *row = is_on_keys(operation) ? &store->rows[operation->key[0] - 'a'] : &none;
-		struct key_state written = {true, 0, row->create_revision, operation->value, operation->value_length,
-									0};
+		struct key_state written = {true, 0,  row->create_revision, operation->value, operation->value_length,
+									0,    {0}};
 
 		if (!operation_is_done(operation, succeeded) || operation->kind == OPERATION_PREPARE)
 			continue;
@@ -148,8 +148,8 @@ static void draw_store(struct store *store, struct shard_map *map)
 
 		shard_map_assign(map, &from_here, names[random_below(3)], 0);
 		if (random_below(3) > 0)
-			store->rows[key] = (struct key_state){true,  2 + random_below(3),      1 + random_below(2),
-												  value, (uint32_t) strlen(value), 0};
+			store->rows[key] = (struct key_state){
+				true, 2 + random_below(3), 1 + random_below(2), value, (uint32_t) strlen(value), 0, {0}};
 	}
 }
 
@@ -300,7 +300,7 @@ static void test_short_details(void)
 {
 	struct operation get = operation_on(OPERATION_GET, "p", "a", NULL);
 	struct shard_part part = {"b", &get, &(uint32_t){0}, 1};
-	struct store store = {{{true, 2, 1, "yy", 2, 0}}};
+	struct store store = {{{true, 2, 1, "yy", 2, 0, {0}}}};
 	struct shard_text details = run(&store, &get, 1).details;
 	struct shard_votes votes = {0};
 	struct shard_text answers;
