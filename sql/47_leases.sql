@@ -122,7 +122,7 @@ SELECT paxos_txn('[{"lease": 1, "key": "a"}]', '[]', '[]');
 SELECT paxos_txn('[{"lock": "report"}]', '[]', '[]');
 SELECT paxos_txn('[]', '[]', '[{"op": "put", "key": "a", "value": "1", "lease": 1}]');
 SELECT paxos_txn('[]', '[{"op": "delete", "key": "a", "lease": 1}]', '[]');
-SELECT paxos_txn('[]', '[{"op": "put", "key": "a", "value": "1", "lease": "1"}]', '[]');
+SELECT paxos_txn('[]', '[{"op": "put", "key": "a", "value": "1", "lease": "one"}]', '[]');
 SELECT paxos_txn('[]', '[{"op": "put", "key": "a", "value": "1", "partition": "paxoskv:leases", "lease": 1}]', '[]');
 BEGIN;
 SET LOCAL paxoskv.in_transaction = 'join';

@@ -175,6 +175,30 @@ COMMENT ON FUNCTION @extschema@.paxos_request_id() IS
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_request_id() FROM PUBLIC;
 
+-- ---------------------------------------------------------------- leases
+
+CREATE FUNCTION @extschema@.paxos_lease_put(
+	lease bigint, key text, value anyelement, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_lease_put_any'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_lease_put(
+	lease bigint, key text, value "char", partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_lease_put_any'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_lease_put(bigint, text, anyelement, text, text) IS
+	'sets a key that is deleted when the lease ends to a value of any type, cast to text, and returns its revision';
+COMMENT ON FUNCTION @extschema@.paxos_lease_put(bigint, text, "char", text, text) IS
+	'sets a key that is deleted when the lease ends to a "char" value, cast to text, and returns its revision';
+
+REVOKE ALL ON FUNCTION
+	@extschema@.paxos_lease_put(bigint, text, anyelement, text, text),
+	@extschema@.paxos_lease_put(bigint, text, "char", text, text)
+FROM PUBLIC;
+
 -- ---------------------------------------------------------------- predefined roles
 
 -- An administrator may have dropped or renamed a predefined role.
@@ -192,6 +216,8 @@ BEGIN
 			@extschema@.paxos_put_bytea(text, bytea, interval, text, text),
 			@extschema@.paxos_insert(text, text, interval, text, text),
 			@extschema@.paxos_insert(paxoskv.key_text, anyelement, interval, text, text),
+			@extschema@.paxos_lease_put(bigint, text, anyelement, text, text),
+			@extschema@.paxos_lease_put(bigint, text, "char", text, text),
 			@extschema@.paxos_increment(paxoskv.key_text, bigint, text, text, interval)
 		TO paxoskv_writer;
 	END IF;

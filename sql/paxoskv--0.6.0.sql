@@ -1360,6 +1360,18 @@ RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_lease_put'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+CREATE FUNCTION @extschema@.paxos_lease_put(
+	lease bigint, key text, value anyelement, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_lease_put_any'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_lease_put(
+	lease bigint, key text, value "char", partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_lease_put_any'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
 CREATE FUNCTION @extschema@.paxos_keep_alive(lease bigint)
 RETURNS interval
 AS 'MODULE_PATHNAME', 'paxos_keep_alive'
@@ -1394,6 +1406,10 @@ COMMENT ON FUNCTION @extschema@.paxos_lease(interval, text) IS
 	'creates a lease that expires unless it is renewed within ttl; without ttl, it lasts as long as the connection';
 COMMENT ON FUNCTION @extschema@.paxos_lease_put(bigint, text, text, text, text) IS
 	'sets a key that is deleted when the lease ends, and returns its revision';
+COMMENT ON FUNCTION @extschema@.paxos_lease_put(bigint, text, anyelement, text, text) IS
+	'sets a key that is deleted when the lease ends to a value of any type, cast to text, and returns its revision';
+COMMENT ON FUNCTION @extschema@.paxos_lease_put(bigint, text, "char", text, text) IS
+	'sets a key that is deleted when the lease ends to a "char" value, cast to text, and returns its revision';
 COMMENT ON FUNCTION @extschema@.paxos_keep_alive(bigint) IS 'renews a lease and returns its guaranteed remaining time';
 COMMENT ON FUNCTION @extschema@.paxos_keep_alive_many(bigint[]) IS
 	'renews many leases with one write; the remaining time of those that have ended is NULL';
@@ -1492,6 +1508,8 @@ REVOKE ALL ON paxoskv.leases, paxoskv.locks FROM PUBLIC;
 REVOKE ALL ON FUNCTION
 	@extschema@.paxos_lease(interval, text),
 	@extschema@.paxos_lease_put(bigint, text, text, text, text),
+	@extschema@.paxos_lease_put(bigint, text, anyelement, text, text),
+	@extschema@.paxos_lease_put(bigint, text, "char", text, text),
 	@extschema@.paxos_keep_alive(bigint),
 	@extschema@.paxos_keep_alive_many(bigint[]),
 	@extschema@.paxos_end_lease(bigint, text),

@@ -35,6 +35,7 @@
 #include "store/commit/two_phase.h"
 #include "pg_compat.h"
 #include "store/engine/hooks.h"
+#include "store/leases/lease.h"
 #include "store/planner/planner.h"
 #include "serving/guard/guard_setting.h"
 #include "serving/relay/relay.h"
@@ -519,6 +520,8 @@ static void finish(XactEvent event)
 	local_effects_xact_event(event);
 	deleted_xact_event(event);
 	extension_xact_event(event);
+	if (!commit_is_running())
+		lock_release_pending();
 }
 
 /* Only the first two phases may raise an error. */

@@ -488,8 +488,10 @@ static void test_malformed_tables(void)
 	operation = tables_operation(OPERATION_CHECK);
 	operation.kind = OPERATION_PUT;
 	expect_operation(operation, DECODE_MALFORMED, "a put on the condition of a definition");
+	operation = (struct operation){.kind = OPERATION_BEGIN_LEASE, .value_kind = VALUE_TEXT};
+	expect_operation(operation, DECODE_MALFORMED, "a lease without a name");
 	operation = tables_operation(OPERATION_STATEMENT);
-	operation.kind = OPERATION_FAIL + 1;
+	operation.kind = OPERATION_BEGIN_LEASE + 1;
 	expect_operation(operation, DECODE_UNKNOWN, "a kind that does not exist yet");
 }
 

@@ -336,6 +336,10 @@ static enum decode_result operation_check(const struct operation *operation, con
 		return decode_malformed(what, "an operation that clears a partition has a key");
 	if (operation->kind == OPERATION_CLEAR_ALL && operation->partition_length != 0)
 		return decode_malformed(what, "an operation that clears all partitions names a partition");
+	if (operation->kind == OPERATION_BEGIN_LEASE &&
+		(!is_leases_partition(operation->partition, operation->partition_length) ||
+		 operation->key_length != strlen("lease/") + LEASE_NAME_LENGTH))
+		return decode_malformed(what, "a new lease has an invalid name");
 	return precondition_check(operation, what);
 }
 

@@ -103,6 +103,7 @@ enum operation_failure evaluate(const struct operation *operation, struct write_
 		case OPERATION_GET:
 			break;
 		case OPERATION_PUT:
+		case OPERATION_BEGIN_LEASE:
 			store(operation, write, state, operation->value, operation->value_length);
 			break;
 		case OPERATION_DELETE:

@@ -25,6 +25,11 @@ uint32_t lease_lock_key(char key[LEASE_KEY_MAX], const char *lock, uint32_t lock
 							   lock, lease);
 }
 
+uint32_t lease_number_key(char key[LEASE_KEY_MAX], uint64_t number)
+{
+	return (uint32_t) snprintf(key, LEASE_KEY_MAX, "number/%016" PRIx64, number);
+}
+
 uint32_t lease_node_key(char key[LEASE_KEY_MAX], uint32_t node_id)
 {
 	return (uint32_t) snprintf(key, LEASE_KEY_MAX, "node/%" PRIu32, node_id);

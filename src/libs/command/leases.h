@@ -2,11 +2,13 @@
  * leases.h - leases as rows of the store, and when one has run out.  Pure.
  *
  * They lie in a partition that nobody else can write to.  <lease> is a slot before it began and a random number, in 16
- * hexadecimal digits each: so leases lie in about the order in which they began.
+ * hexadecimal digits each: so leases lie in about the order in which they began.  The slot has LEASE_INDEXED set if the lease
+ * has a row for its number, which is the case from cluster version 6 on.
  *
  *   lease/<lease>                  its terms: <ttl in ms> <node id; 0: it lives by its ttl alone>; of a lock: 0 0 <name>
  *   lock/<length>/<name>/<lease>   its terms; the row is its place in the queue for that lock, written with the lease
  *   key/<lease>/<hash>             <length of partition>:<partition><key>: a key that goes with the lease
+ *   number/<number>                <lease>: written with the lease, and again whenever a key is attached (K14)
  *   node/<id>                      <a clock of that node, ms>: the connections of that node are alive
  *   clock                          <ms>: the cluster's clock, while there are long leases or keys with a TTL
  *   mark/<revision>                <ms>: all through that revision was written when the clock showed that
@@ -34,6 +36,7 @@
 #define LEASES_BEGUN "begun"
 #define LEASES_CLOCK "clock"
 #define LEASE_NAME_LENGTH 33
+#define LEASE_INDEXED (UINT64_C(1) << 63)
 #define LEASE_LOCK_MAX 512
 #define LEASE_KEY_MAX (LEASE_LOCK_MAX + LEASE_NAME_LENGTH + 32)
 #define LEASE_VALUE_MAX (LEASE_LOCK_MAX + 40)
@@ -41,6 +44,11 @@
 static inline bool is_leases_partition(const char *partition, uint32_t length)
 {
 	return length == sizeof(LEASES_PARTITION) - 1 && memcmp(partition, LEASES_PARTITION, length) == 0;
+}
+
+static inline bool lease_is_indexed(const char *lease)
+{
+	return lease[0] >= '8';
 }
 
 /* ---------------------------------------------------------------- rows */
@@ -58,6 +66,7 @@ uint32_t lease_name(char name[LEASE_NAME_LENGTH + 1], uint64_t slot, uint64_t ra
 uint32_t lease_key(char key[LEASE_KEY_MAX], const char *lease);
 /* lease "": what the keys of that lock begin with. */
 uint32_t lease_lock_key(char key[LEASE_KEY_MAX], const char *lock, uint32_t lock_length, const char *lease);
+uint32_t lease_number_key(char key[LEASE_KEY_MAX], uint64_t number);
 uint32_t lease_node_key(char key[LEASE_KEY_MAX], uint32_t node_id);
 uint32_t lease_mark_key(char key[LEASE_KEY_MAX], uint64_t through);
 uint32_t lease_value(char value[LEASE_VALUE_MAX], const struct lease_terms *terms);

@@ -35,6 +35,8 @@ const struct operation_type operation_types[UINT8_MAX + 1] = {
 	[OPERATION_REMEMBER] = {"remember", FAMILY_SHARDS, SCOPE_NONE, .writes = true},
 	[OPERATION_RAISE] = {"raise", FAMILY_SHARDS, SCOPE_NONE, .writes = true},
 	[OPERATION_FAIL] = {"fail", FAMILY_SHARDS, SCOPE_NONE},
+	[OPERATION_BEGIN_LEASE] = {"begin_lease", FAMILY_KEYS, SCOPE_KEY, .writes = true, .stores = true,
+							   .is_internal = true, .version = 6},
 };
 
 const char *operation_kind_name(uint8_t kind)

@@ -44,7 +44,9 @@ enum operation_kind
 	OPERATION_RELEASE = 24,
 	OPERATION_REMEMBER = 25,
 	OPERATION_RAISE = 26,
-	OPERATION_FAIL = 27
+	OPERATION_FAIL = 27,
+	/* of leases: see leases.h */
+	OPERATION_BEGIN_LEASE = 28 /* a put of the lease's row; apply adds the row of its number (K14) */
 };
 
 enum operation_value_kind

@@ -19,7 +19,7 @@ bool operation_has_owner(const struct operation *operation)
 	/* No transaction can hold the keeper's other rows, and K8 relies on their commands never being refused. */
 	return !is_internal_partition(operation->partition, operation->partition_length) ||
 		   is_lease_row(operation, "lease/") || is_lease_row(operation, "lock/") ||
-		   is_lease_row(operation, "key/");
+		   is_lease_row(operation, "key/") || is_lease_row(operation, "number/");
 }
 
 /* The policy's rows are compared with the stamps of commands, which are revisions. */

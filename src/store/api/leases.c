@@ -28,9 +28,12 @@
 
 /* The renewal of this many leases fits in one command of the default size, unless they are locks with long names. */
 #define RENEWED_MAX 10000
+/* The shortest TTL is a second, or three election timeouts if that is less. */
+#define TTL_MIN_MS Min(1000, 3 * (int64) paxoskv_election_timeout)
 
 PG_FUNCTION_INFO_V1(paxos_lease);
 PG_FUNCTION_INFO_V1(paxos_lease_put);
+PG_FUNCTION_INFO_V1(paxos_lease_put_any);
 PG_FUNCTION_INFO_V1(paxos_keep_alive);
 PG_FUNCTION_INFO_V1(paxos_keep_alive_many);
 PG_FUNCTION_INFO_V1(paxos_end_lease);
@@ -53,7 +56,7 @@ static uint64 lease_argument(FunctionCallInfo fcinfo, int position)
 /* Returns the TTL in milliseconds, or 0 for NULL: the lease lasts as long as the connection. */
 static uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position)
 {
-	int64 least = (int64) LEASE_TTL_MIN * paxoskv_election_timeout;
+	int64 least = TTL_MIN_MS;
 	const Interval *interval;
 	int64 ms;
 
@@ -63,12 +66,9 @@ static uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position)
 	ms = interval->time / 1000 +
 		 (interval->day + (int64) interval->month * DAYS_PER_MONTH) * SECS_PER_DAY * 1000;
 	if (ms < least || ms > (int64) 100 * 366 * SECS_PER_DAY * 1000)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("lease TTL is out of range"),
-				 errdetail(
-					 "The TTL must be between %lld ms (three times paxoskv.election_timeout) and 100 years.",
-					 (long long) least),
-				 errhint("Pass NULL for a lease that lasts as long as the connection.")));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("lease TTL is out of range"),
+						errdetail("The TTL must be between %lld ms and 100 years.", (long long) least),
+						errhint("Pass NULL for a lease that lasts as long as the connection.")));
 	return (uint64) ms;
 }
 
@@ -141,7 +141,7 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	if (!lease_request_is_done(&request, &result) && found)
 	{
 		lease_check_privileges(&lease);
-		lease_change_require(lease_change_renew(&change, &lease), PRECONDITION_CREATE_REVISION, number);
+		lease_change_use(&change, &lease, BRANCH_ALWAYS);
 		lease_change_append(&change, &put);
 		lease_change_attach(&change, &lease, &put);
 		lease_change_check_keys(&change, &lease);
@@ -149,7 +149,18 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	}
 	if (!result.succeeded)
 		lease_raise_ended((int64) number);
+	deferred_writes_supersede(&put);
 	PG_RETURN_INT64((int64) result.revision);
+}
+
+/* The arguments are copied, because the executor reuses those that are constant. */
+Datum paxos_lease_put_any(PG_FUNCTION_ARGS)
+{
+	LOCAL_FCINFO(call, FUNC_MAX_ARGS);
+
+	memcpy(call, fcinfo, SizeForFunctionCallInfo(PG_NARGS()));
+	call->args[2].value = sql_text_datum(sql_any_argument(fcinfo, 2, "value"));
+	return paxos_lease_put(call);
 }
 
 /* Returns how long a lease lasts at least, if its renewal was asked for at that time. */
@@ -323,12 +334,30 @@ Datum paxos_try_lock(PG_FUNCTION_ARGS)
 	return acquire(fcinfo, false);
 }
 
+static bool has_deferred_write(void)
+{
+	uint32 n;
+	const struct operation *operations = deferred_writes_operations(&n);
+
+	while (n > 0 && !operation_type(&operations[n - 1])->writes)
+		n--;
+	return n > 0;
+}
+
 Datum paxos_unlock(PG_FUNCTION_ARGS)
 {
+	TextArgument name;
+	bool was_held;
+
 	client_check_may_write("paxos_unlock()");
-	if (shard_leases_are_elsewhere())
-		PG_RETURN_BOOL(shard_unlock_in_first(lock_name_argument(fcinfo)));
-	PG_RETURN_BOOL(lock_release(lock_name_argument(fcinfo)));
+	name = lock_name_argument(fcinfo);
+	was_held = shard_leases_are_elsewhere() ? shard_unlock_in_first(name) : lock_release(name);
+	if (was_held && has_deferred_write() && !lock_release_is_pending(name))
+		ereport(WARNING,
+				(errmsg("lock \"%.*s\" was released before the transaction's writes to keys are visible",
+						(int) name.length, name.data),
+				 errhint("Call paxos_unlock() after COMMIT.")));
+	PG_RETURN_BOOL(was_held);
 }
 
 /* ---------------------------------------------------------------- paxoskv.lease_sessions */

@@ -207,6 +207,20 @@ static uint64 revision_member(const Element *element, Member member)
 	return (uint64) integer_member(element, member, 0);
 }
 
+/* Some drivers return a bigint as a string, which a program then passes on. */
+static uint64 lease_member(const Element *element, Member member)
+{
+	const JsonbValue *value = &element->members[member];
+	uint64 number;
+
+	if (value->type == jbvString && value->val.string.len > 0 &&
+		lease_read_number(value->val.string.val, (uint32) value->val.string.len, &number) ==
+			(uint32) value->val.string.len &&
+		number <= PG_INT64_MAX)
+		return number;
+	return revision_member(element, member);
+}
+
 static enum operation_comparison comparison_member(const Element *element)
 {
 	static const struct
@@ -323,8 +337,8 @@ static void set_lease_check(struct operation *operation, const Element *element)
 		lock = string_member(element, MEMBER_LOCK);
 	if (is_lock && (lock.length == 0 || lock.length > LEASE_LOCK_MAX))
 		invalid(path_of(element, "lock"), "The lock name is empty or too long.");
-	(void) lease_set_check(operation, revision_member(element, is_lock ? MEMBER_TOKEN : MEMBER_LEASE),
-						   lock.data, lock.length, &lease);
+	(void) lease_set_check(operation, lease_member(element, is_lock ? MEMBER_TOKEN : MEMBER_LEASE), lock.data,
+						   lock.length, &lease);
 }
 
 static void set_check(struct operation *operation, Element *element)
@@ -444,7 +458,7 @@ static void note_lease(Transaction *transaction, const Element *element)
 		transaction->checks_lease |= element->given[MEMBER_LEASE] || element->given[MEMBER_LOCK];
 	else if (element->given[MEMBER_LEASE])
 		transaction->leased[transaction->n_leased++] =
-			(LeasedPut){transaction->n - 1, revision_member(element, MEMBER_LEASE)};
+			(LeasedPut){transaction->n - 1, lease_member(element, MEMBER_LEASE)};
 }
 
 static bool covers_start(const struct operation *range, const struct operation *other)

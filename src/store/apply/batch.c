@@ -314,6 +314,24 @@ static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_h
 			is_members_partition(operation->partition, operation->partition_length);
 }
 
+/* K14: a lease's number is the revision of this command, so only apply can name its row. */
+static void index_lease(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+						const struct operation *begin)
+{
+	char key[LEASE_KEY_MAX];
+	struct operation put = {.kind = OPERATION_PUT,
+							.value_kind = VALUE_TEXT,
+							.partition = begin->partition,
+							.partition_length = begin->partition_length,
+							.key = key,
+							.key_length = lease_number_key(key, fold_revision(fold, entry)),
+							.value = begin->key + strlen("lease/"),
+							.value_length = LEASE_NAME_LENGTH};
+
+	(void) fold_load_row(fold, &put);
+	(void) fold_key(fold, entry, header, &put);
+}
+
 static struct operation_result fold_operation(Fold *fold, const ApplyEntry *entry,
 											  const struct entry_header *header,
 											  const struct operation *operation)
@@ -329,6 +347,8 @@ static struct operation_result fold_operation(Fold *fold, const ApplyEntry *entr
 	write = quotas_before_write(fold, operation);
 	result = fold_key(fold, entry, header, operation);
 	quotas_after_write(&write);
+	if (operation->kind == OPERATION_BEGIN_LEASE)
+		index_lease(fold, entry, header, operation);
 	return result;
 }
 

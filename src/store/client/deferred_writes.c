@@ -37,6 +37,7 @@ typedef struct SeenKey
 typedef struct CheckedKey
 {
 	struct state_hash name;
+	uint64 precondition;
 	uint64 revision;
 } CheckedKey;
 
@@ -310,11 +311,12 @@ static void wait_for_commit(const struct operation *operation)
 }
 
 /* Adds the check only once, because a loop with an exception block reads its keys again after every error. */
-static void check_at_commit(const struct operation *operation, const SeenKey *seen)
+static void check_at_commit(const struct operation *operation, enum operation_precondition precondition,
+							uint64 revision)
 {
 	HASHCTL control = {
 		.keysize = sizeof(CheckedKey), .entrysize = sizeof(CheckedKey), .hcxt = TopTransactionContext};
-	CheckedKey key = {seen->name, seen->row.revision};
+	CheckedKey key = {name_of(operation), precondition, revision};
 	struct operation check = {.kind = OPERATION_CHECK,
 							  .partition = operation->partition,
 							  .partition_length = operation->partition_length,
@@ -327,7 +329,7 @@ static void check_at_commit(const struct operation *operation, const SeenKey *se
 			hash_create("checks of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	if (hash_search(joined.checked, &key, HASH_FIND, NULL) != NULL)
 		return;
-	condition_set_number(&check, PRECONDITION_REVISION, COMPARE_EQUAL, key.revision, operand);
+	condition_set_number(&check, precondition, COMPARE_EQUAL, key.revision, operand);
 	wait_for_commit(&check);
 	(void) hash_search(joined.checked, &key, HASH_ENTER, NULL);
 }
@@ -344,8 +346,53 @@ static SeenKey *look_at(const struct operation *operation)
 	context = MemoryContextSwitchTo(TopTransactionContext);
 	read_row(seen, operation);
 	MemoryContextSwitchTo(context);
-	check_at_commit(operation, seen);
+	check_at_commit(operation, PRECONDITION_REVISION, seen->row.revision);
 	return seen;
+}
+
+/* A keep-alive rewrites a lease's row, so COMMIT checks only that it is still the same lease. */
+static bool precondition_holds(const struct operation *operation)
+{
+	SeenKey lease = {0};
+
+	if (operation->precondition != PRECONDITION_CREATE_REVISION ||
+		!is_leases_partition(operation->partition, operation->partition_length))
+		return condition_holds(operation, &look_at(operation)->row);
+	read_row(&lease, operation);
+	check_at_commit(operation, PRECONDITION_CREATE_REVISION, lease.row.create_revision);
+	return condition_holds(operation, &lease.row);
+}
+
+bool deferred_writes_checks(const char *partition, const char *key)
+{
+	for (uint32 i = 0; i < joined.n; i++)
+		if (joined.operations[i].kind == OPERATION_CHECK &&
+			operation_covers_key(&joined.operations[i], partition, (uint32) strlen(partition), key,
+								 (uint32) strlen(key)))
+			return true;
+	return false;
+}
+
+void deferred_writes_supersede(const struct operation *put)
+{
+	uint32 kept = joined.first;
+
+	if (joined.n == 0 || find_written(put) == NULL)
+		return;
+	for (uint32 i = kept; i < joined.n; i++)
+	{
+		if (operation_type(&joined.operations[i])->writes &&
+			operation_covers_key(&joined.operations[i], put->partition, put->partition_length, put->key,
+								 put->key_length))
+		{
+			joined.bytes -= bytes_of(&joined.operations[i]);
+			continue;
+		}
+		joined.subtransactions[kept] = joined.subtransactions[i];
+		joined.operations[kept++] = joined.operations[i];
+	}
+	joined.n = kept;
+	discard(&joined.seen);
 }
 
 /* ---------------------------------------------------------------- a write */
@@ -444,7 +491,7 @@ ClientResult deferred_writes_add(const struct operation *operations, uint32 n_op
 	{
 		check_operation(&operations[i]);
 		if (operations[i].precondition != PRECONDITION_NONE)
-			result.succeeded &= condition_holds(&operations[i], &look_at(&operations[i])->row);
+			result.succeeded &= precondition_holds(&operations[i]);
 	}
 	initStringInfo(&details);
 	for (uint32 i = 0; i < n_operations; i++)

@@ -33,6 +33,11 @@ extern OwnWrite *deferred_writes_find(TextArgument partition, TextArgument key);
 /* Returns one OwnWrite for each such key in the range, in no particular order. */
 extern List *deferred_writes_in_range(const struct key_range *range);
 
+/* Whether COMMIT is going to check this key. */
+extern bool deferred_writes_checks(const char *partition, const char *key);
+/* Drops the waiting writes of a key that a later put has written immediately. */
+extern void deferred_writes_supersede(const struct operation *put);
+
 /* The scope of an attempt: every write is deferred, earlier ones are invisible, and the end drops all that it has added. */
 extern void deferred_writes_begin(void);
 extern void deferred_writes_end(void);

@@ -181,7 +181,7 @@ static bool take_and_check(WriteSet *change)
 	return false;
 }
 
-void commit_run(void)
+static void run(void)
 {
 	MemoryContext context = AllocSetContextCreate(MessageContext, "paxoskv commit", ALLOCSET_DEFAULT_SIZES);
 	volatile bool has_two_phases = false;
@@ -213,4 +213,25 @@ void commit_run(void)
 	}
 	MemoryContextSwitchTo(CurTransactionContext);
 	MemoryContextDelete(context);
+}
+
+static bool is_running = false;
+
+bool commit_is_running(void)
+{
+	return is_running;
+}
+
+void commit_run(void)
+{
+	is_running = true;
+	PG_TRY();
+	{
+		run();
+	}
+	PG_FINALLY();
+	{
+		is_running = false;
+	}
+	PG_END_TRY();
 }

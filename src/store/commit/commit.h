@@ -15,6 +15,8 @@
 extern bool commit_is_replicated(const PlannedStmt *command);
 /* Commits the block through the log, and returns once this node has applied it.  Raises 40001 on a conflict. */
 extern void commit_run(void);
+/* Whether the end of a transaction is only a step of commit_run(), which leaves another transaction open. */
+extern bool commit_is_running(void);
 
 /* Raises the 40001 of a COMMIT whose command had no effect. */
 pg_noreturn extern void commit_refuse_conflict(void);

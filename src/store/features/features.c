@@ -77,17 +77,32 @@ static bool has_extension_of(uint32 version)
 	return store_has_extension_version(psprintf("0.%u.0", version));
 }
 
+/* Returns a member that keeps the cluster below this version, or 0. */
+static uint32 member_in_the_way(uint32 version)
+{
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (shmem_cluster_version() >= version)
+		return 0;
+	client_look_at_members(palloc(sizeof(MembersView)));
+	return client_member_without(version, 0);
+}
+
+bool try_cluster_version(uint32 version)
+{
+	if (shmem_cluster_version() < version && (!has_extension_of(version) || member_in_the_way(version) != 0))
+		return false;
+	if (shmem_cluster_version() < version)
+		record(psprintf(VERSION_PREFIX "%u", version));
+	return true;
+}
+
 void require_cluster_version(uint32 version, const char *feature)
 {
 	uint32 node_id;
 
 	if (shmem_cluster_version() >= version)
 		return;
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (shmem_cluster_version() >= version)
-		return;
-	client_look_at_members(palloc(sizeof(MembersView)));
-	if ((node_id = client_member_without(version, 0)) != 0)
+	if ((node_id = member_in_the_way(version)) != 0)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -95,6 +110,8 @@ void require_cluster_version(uint32 version, const char *feature)
 			 errdetail("It runs an older version of paxoskv, or has not connected since this node started. "
 					   "Nothing was changed."),
 			 errhint("Upgrade it, start it, or remove it with paxos_remove_node(), and then retry.")));
+	if (shmem_cluster_version() >= version)
+		return;
 	if (!has_extension_of(version))
 		refuse_old_extension((uint32) paxoskv_node_id, feature);
 	record(psprintf(VERSION_PREFIX "%u", version));

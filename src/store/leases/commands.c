@@ -14,6 +14,7 @@
 #include "pg_compat.h"
 #include "base/state_hash.h"
 #include "store/catalog/caller.h"
+#include "store/catalog/kv_lookup.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
 #include "store/client/errors.h"
@@ -120,26 +121,74 @@ static bool take_lease(const LeaseRow *row, Lease *lease)
 	return lease->terms.lock_length == 0 || take_terms_of_lock(lease);
 }
 
-/* Its name begins with a slot that was applied when it was asked for: so it lies not far before its number. */
-static void begin_search(LeaseWalk *walk, uint64 number)
+/* Returns the name of the lease, and the revision of its last attachment, or NULL if the number has no row. */
+static const char *read_number_row(uint64 number, uint64 *revision)
 {
-	char below[LEASE_KEY_MAX];
+	char key[LEASE_KEY_MAX];
 
-	snprintf(below, sizeof(below), "lease/%016llx", (unsigned long long) number);
-	lease_walk_begin(walk, "lease/", below, BackwardScanDirection);
+	lease_number_key(key, number);
+	return lookup_text(LEASES_PARTITION, key, revision);
+}
+
+static bool find_indexed(uint64 number, Lease *lease)
+{
+	uint64 revision;
+	const char *name = read_number_row(number, &revision);
+
+	return name != NULL && lease_find_named(name, lease);
+}
+
+static int compare_number(const void *number, const void *lease)
+{
+	uint64 a = *(const uint64 *) number;
+	uint64 b = ((const Lease *) lease)->number;
+
+	return (a > b) - (a < b);
+}
+
+/*
+ * Fills in those of the leases that have revision 0 and began below cluster version 6.  Such a name begins with a slot not far before
+ * the number, but the search for an ended lease passes all older ones, so it picks up the other wanted leases on its way.  This can be
+ * deleted in 0.7.0, if that release indexes the remaining leases.
+ */
+static void search_unindexed(Lease *leases, uint32 n)
+{
+	bool at_end = false;
+
+	for (uint32 i = n; i-- > 0 && !at_end;)
+	{
+		char below[LEASE_KEY_MAX];
+		LeaseWalk walk;
+		LeaseRow row;
+
+		if (leases[i].revision != 0)
+			continue;
+		snprintf(below, sizeof(below), "lease/%016llx", (unsigned long long) leases[i].number);
+		lease_walk_begin(&walk, "lease/", below, BackwardScanDirection);
+		while (leases[i].revision == 0 && !(at_end = !lease_walk_next(&walk, &row)))
+		{
+			Lease *wanted = bsearch(&row.create_revision, leases, i + 1, sizeof(Lease), compare_number);
+
+			if (wanted != NULL && !take_lease(&row, wanted))
+				wanted->revision = 0;
+		}
+		lease_walk_end(&walk);
+	}
+}
+
+static void find_many(Lease *leases, uint32 n)
+{
+	for (uint32 i = 0; i < n; i++)
+		if (!find_indexed(leases[i].number, &leases[i]))
+			leases[i].revision = 0;
+	search_unindexed(leases, n);
 }
 
 bool lease_find(uint64 number, Lease *lease)
 {
-	LeaseWalk walk;
-	LeaseRow row;
-	bool found = false;
-
-	begin_search(&walk, number);
-	while (!found && lease_walk_next(&walk, &row))
-		found = row.create_revision == number && take_lease(&row, lease);
-	lease_walk_end(&walk);
-	return found;
+	lease->number = number;
+	find_many(lease, 1);
+	return lease->revision != 0;
 }
 
 bool lease_find_named(const char *name, Lease *lease)
@@ -149,6 +198,34 @@ bool lease_find_named(const char *name, Lease *lease)
 
 	lease_key(key, name);
 	return find_row(key, &row) && take_lease(&row, lease);
+}
+
+void lease_walk_queue(LeaseWalk *walk, TextArgument lock, uint64 before)
+{
+	char name[LEASE_NAME_LENGTH + 1];
+	char from[LEASE_KEY_MAX];
+	char below[LEASE_KEY_MAX];
+
+	lease_name(name, before | LEASE_INDEXED, 0);
+	lease_lock_key(from, lock.data, lock.length, "");
+	lease_lock_key(below, lock.data, lock.length, name);
+	lease_walk_begin(walk, from, below, ForwardScanDirection);
+}
+
+const char *lease_predecessor(TextArgument lock, uint64 number)
+{
+	LeaseRow nearest = {0};
+	LeaseWalk walk;
+	LeaseRow row;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	lease_walk_queue(&walk, lock, number);
+	while (lease_walk_next(&walk, &row))
+		if (row.create_revision < number && row.create_revision > nearest.create_revision)
+			nearest = row;
+	lease_walk_end(&walk);
+	PopActiveSnapshot();
+	return nearest.key;
 }
 
 uint64 lease_count(void)
@@ -312,11 +389,16 @@ bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease)
 	uint64 revision = client_revision_of_key(partition.data, partition.length, key.data, key.length);
 	TextArgument its_partition;
 	TextArgument its_key;
+	char name[LEASE_NAME_LENGTH + 1];
 	LeaseWalk walk;
 	LeaseRow row;
 	bool found = false;
 
-	lease_walk_begin(&walk, "key/", "key0", ForwardScanDirection);
+	if (revision == 0)
+		return false;
+	/* The lease began before the key was written, and usually just before. */
+	lease_name(name, revision | LEASE_INDEXED, 0);
+	lease_walk_begin(&walk, "key/", psprintf("key/%s", name), BackwardScanDirection);
 	while (!found && lease_walk_next(&walk, &row))
 	{
 		CHECK_FOR_INTERRUPTS();
@@ -366,16 +448,26 @@ void lease_change_authorize_end(LeaseChange *change, const Lease *lease)
 		lease_check_privileges(lease);
 }
 
-void lease_change_end(LeaseChange *change, const Lease *lease)
+void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renewed)
 {
+	struct operation *delete;
 	char key[LEASE_KEY_MAX];
+	uint64 attached = 0;
 	LeaseWalk walk;
 	LeaseRow row;
 	uint32 n_keys = 0;
 
 	lease_key(key, lease->name);
-	lease_change_require(lease_change_add(change, OPERATION_DELETE, key), PRECONDITION_REVISION,
-						 lease->revision);
+	delete = lease_change_add(change, OPERATION_DELETE, key);
+	/* Without a row for its number, only a lease's own revision shows that a key was attached. */
+	if (read_number_row(lease->number, &attached) == NULL || unless_renewed)
+		lease_change_require(delete, PRECONDITION_REVISION, lease->revision);
+	if (attached != 0)
+	{
+		lease_number_key(key, lease->number);
+		lease_change_require(lease_change_add(change, OPERATION_DELETE, key), PRECONDITION_REVISION,
+							 attached);
+	}
 	if (lease->terms.lock_length > 0)
 	{
 		lease_lock_key(key, lease->terms.lock, lease->terms.lock_length, lease->name);
@@ -389,6 +481,22 @@ void lease_change_end(LeaseChange *change, const Lease *lease)
 	lease_key(key, lease->name);
 	if (n_keys > KEYS_ENDED_MAX)
 		(void) put_terms(change, key, (struct lease_terms){.ttl_ms = 1});
+}
+
+void lease_change_use(LeaseChange *change, const Lease *lease, uint8 branch)
+{
+	char key[LEASE_KEY_MAX];
+	struct operation *operation = lease_change_renew(change, lease);
+
+	operation->branch = branch;
+	if (branch == BRANCH_ALWAYS)
+		lease_change_require(operation, PRECONDITION_CREATE_REVISION, lease->number);
+	if (!lease_is_indexed(lease->name))
+		return;
+	lease_number_key(key, lease->number);
+	operation = lease_change_add(change, OPERATION_PUT, key);
+	operation->branch = branch;
+	lease_change_set_value(operation, lease->name, LEASE_NAME_LENGTH);
 }
 
 void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put)
@@ -564,45 +672,6 @@ bool lease_look_up(uint64 number, Lease *lease)
 	return look(number, lease);
 }
 
-static int compare_number(const void *number, const void *lease)
-{
-	uint64 a = *(const uint64 *) number;
-	uint64 b = ((const Lease *) lease)->number;
-
-	return (a > b) - (a < b);
-}
-
-/*
- * The search for a lease that has ended passes all older leases.  It picks up the wanted ones on its way, so that many ended
- * leases cost only one such search.
- */
-static void find_many(Lease *leases, uint32 n)
-{
-	bool at_end = false;
-
-	PushActiveSnapshot(GetLatestSnapshot());
-	for (uint32 i = 0; i < n; i++)
-		leases[i].revision = 0;
-	for (uint32 i = n; i-- > 0 && !at_end;)
-	{
-		LeaseWalk walk;
-		LeaseRow row;
-
-		if (leases[i].revision != 0)
-			continue;
-		begin_search(&walk, leases[i].number);
-		while (leases[i].revision == 0 && !(at_end = !lease_walk_next(&walk, &row)))
-		{
-			Lease *wanted = bsearch(&row.create_revision, leases, i + 1, sizeof(Lease), compare_number);
-
-			if (wanted != NULL && !take_lease(&row, wanted))
-				wanted->revision = 0;
-		}
-		lease_walk_end(&walk);
-	}
-	PopActiveSnapshot();
-}
-
 void lease_look_up_many(Lease *leases, uint32 n)
 {
 	uint64 applied = client_applied_revision();
@@ -610,14 +679,26 @@ void lease_look_up_many(Lease *leases, uint32 n)
 	client_require_database();
 	if (n > 0 && leases[n - 1].number > applied)
 		(void) client_wait_for_read(READ_LINEARIZABLE);
+	PushActiveSnapshot(GetLatestSnapshot());
 	find_many(leases, n);
+	PopActiveSnapshot();
 }
 
-/* One that has ended has no name any more: then the check is of a row that never is there. */
+/* K10: nobody can get ahead of a holder, so the check only has to prove that its place still exists. */
+static bool is_waiting(TextArgument lock, uint64 token)
+{
+	if (lease_predecessor(lock, token) == NULL)
+		return false;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	return lease_predecessor(lock, token) != NULL;
+}
+
+/* For a lease that has ended or is still waiting, the check is of a row that never exists. */
 bool lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length,
 					 Lease *lease)
 {
-	bool found = number != 0 && lease_look_up(number, lease);
+	bool found = number != 0 && lease_look_up(number, lease) &&
+				 (lock_length == 0 || !is_waiting((TextArgument){lock, lock_length}, number));
 	const char *name = found ? lease->name : "";
 	char *key = palloc(LEASE_KEY_MAX);
 	uint32 length = lock_length > 0 ? lease_lock_key(key, lock, lock_length, name) : lease_key(key, name);
@@ -666,7 +747,7 @@ static void add_lease(LeaseChange *change, const struct operation *operations, u
 	if (!found)
 		return;
 	lease_check_privileges(&lease);
-	lease_change_renew(change, &lease)->branch = BRANCH_THEN;
+	lease_change_use(change, &lease, BRANCH_THEN);
 	for (uint32 i = 0; i < n_puts; i++)
 		if (!is_written_again(operations, n_operations, puts[i].place))
 			lease_change_attach(change, &lease, &operations[puts[i].place]);

@@ -35,6 +35,8 @@ typedef struct LeaseWalk
 } LeaseWalk;
 
 extern void lease_walk_begin(LeaseWalk *walk, const char *from, const char *below, ScanDirection direction);
+/* Begins a walk over a lock's queue, in no exact order.  It may leave out leases whose number is not below "before". */
+extern void lease_walk_queue(LeaseWalk *walk, TextArgument lock, uint64 before);
 extern bool lease_walk_next(LeaseWalk *walk, LeaseRow *row);
 extern void lease_walk_end(LeaseWalk *walk);
 
@@ -49,8 +51,10 @@ typedef struct Lease
 /* False: there is none, any more or yet. */
 extern bool lease_find(uint64 number, Lease *lease);
 extern bool lease_find_named(const char *name, Lease *lease);
+/* Returns the key of the place right before that number in the lock's queue, or NULL.  It takes its own snapshot. */
+extern const char *lease_predecessor(TextArgument lock, uint64 number);
 extern uint64 lease_count(void);
-/* Finds the lease that a key is attached to.  This scans the attached keys of all leases. */
+/* Finds the lease that a key is attached to.  This scans the attached keys of the leases that are older than the key, newest first. */
 extern bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease);
 
 /* V2: raises 42501 unless the user may write the lease's lock and all its keys, which is needed to use, renew or end it. */
@@ -78,11 +82,13 @@ extern struct operation *lease_change_renew(LeaseChange *change, const Lease *le
 extern void lease_change_place(LeaseChange *change, const Lease *lease);
 /* The connections of this node are alive. */
 extern void lease_change_renew_node(LeaseChange *change);
-/* Ends it with all that goes with it, unless there has been a sign of life since. */
-extern void lease_change_end(LeaseChange *change, const Lease *lease);
+/* Ends it with its place and its keys.  The command fails if one of its keys has changed since, or another was attached. */
+extern void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renewed);
 /* V2: raises 42501 unless the user may end the lease. */
 extern void lease_change_authorize_end(LeaseChange *change, const Lease *lease);
-/* Has the key that the operation puts go with the lease, in that operation's branch.  It takes a renewal, too (K3). */
+/* K3, K14: renews a lease to which the command attaches keys.  With BRANCH_THEN, the caller must check that the lease exists. */
+extern void lease_change_use(LeaseChange *change, const Lease *lease, uint8 branch);
+/* Has the key that the operation puts go with the lease, in that operation's branch.  This needs lease_change_use(). */
 extern void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put);
 /* Deletes the rows that still name keys which have been deleted or detached.  They keep a range from moving (N15). */
 extern void leases_forget_detached_keys(void);
@@ -116,8 +122,8 @@ extern bool lease_look_up(uint64 number, Lease *lease);
 /* The same for leases of which only the numbers are set, distinct and ascending.  Those that have ended get revision 0. */
 extern void lease_look_up_many(Lease *leases, uint32 n);
 /*
- * Makes the operation a check that the lease is there, and that it is that lock's where one is named (length 0: none).  Returns
- * lease_look_up(); after false the check fails.
+ * Makes the operation a check that the lease is there, and that it holds the lock if one is named (length 0: none).  Returns
+ * false if the check is certain to fail.
  */
 extern bool lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length,
 							Lease *lease);

@@ -225,9 +225,16 @@ void lease_hold_note_granted(const char *lease)
 	LWLockRelease(lease_holds_lock);
 }
 
-void lease_release(const char *lease, LeaseHold hold)
+static void resign_if_idle(void)
 {
 	LOCKTAG tag = tag_of(TAG_HOLDER, my_holder);
+
+	if (my_entries == 0 && am_holder())
+		(void) LockRelease(&tag, ExclusiveLock, true);
+}
+
+void lease_release(const char *lease, LeaseHold hold)
+{
 	LeaseHoldEntry *entry;
 
 	if (my_entries == 0)
@@ -244,8 +251,28 @@ void lease_release(const char *lease, LeaseHold hold)
 		}
 	}
 	LWLockRelease(lease_holds_lock);
-	if (my_entries == 0 && am_holder())
-		(void) LockRelease(&tag, ExclusiveLock, true);
+	resign_if_idle();
+}
+
+uint64 lease_hold_elsewhere(void)
+{
+	if (!am_holder())
+		become_holder();
+	my_entries++;
+	return my_holder;
+}
+
+void lease_release_elsewhere(uint64 holder)
+{
+	if (holder != my_holder)
+		return;
+	my_entries--;
+	resign_if_idle();
+}
+
+uint64 lease_holder(void)
+{
+	return am_holder() ? my_holder : 0;
 }
 
 bool lease_is_mine(const char *lease, LeaseHold hold)

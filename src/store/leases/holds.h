@@ -26,6 +26,11 @@ extern void lease_hold_confirm(const char *lease, uint64 number);
 extern void lease_hold_note_granted(const char *lease);
 /* Does nothing unless this connection has that hold. */
 extern void lease_release(const char *lease, LeaseHold hold);
+/* Counts a lock that this connection has taken in another shard, and returns lease_holder(). */
+extern uint64 lease_hold_elsewhere(void);
+extern void lease_release_elsewhere(uint64 holder);
+/* Returns the ID under which this connection has its holds, or 0 if it has none.  DISCARD ALL gives the ID up for good. */
+extern uint64 lease_holder(void);
 extern bool lease_is_mine(const char *lease, LeaseHold hold);
 extern bool lease_is_of_this_transaction(const char *lease);
 extern bool lease_keeper_runs(void);

@@ -133,7 +133,7 @@ static void add_end(LeaseChange *change, const LeaseWorker *worker, const KnownL
 
 	if (!lease_find_named(known->name, &lease) || lease.revision != known->revision)
 		return;
-	lease_change_end(change, &lease);
+	lease_change_end(change, &lease, true);
 	if (!run_out || known->node_id == 0)
 		return;
 	lease_node_key(key, known->node_id);

@@ -10,6 +10,7 @@
 #include "pg_compat.h"
 #include "store/client/command.h"
 #include "libs/command/shards.h"
+#include "store/features/features.h"
 #include "store/leases/lease.h"
 #include "store/leases/wait.h"
 #include "store/shards/state/state.h"
@@ -85,21 +86,30 @@ static void check_room(uint64 n)
 
 /* ---------------------------------------------------------------- its life */
 
-static void make_name(char name[LEASE_NAME_LENGTH + 1])
+static void make_name(char name[LEASE_NAME_LENGTH + 1], bool is_indexed)
 {
 	uint64 applied = client_applied_revision();
 	uint64 random;
 
 	if (!pg_strong_random(&random, sizeof(random)))
 		ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not generate random bytes")));
-	lease_name(name, applied, random);
+	lease_name(name, is_indexed ? applied | LEASE_INDEXED : applied, random);
+}
+
+/* Returns whether the lease lived with this connection. */
+static bool release_holds(const char *lease)
+{
+	bool was_held = lease_is_mine(lease, HOLD_LIFE);
+
+	lease_release(lease, HOLD_MARK);
+	lease_release(lease, HOLD_LIFE);
+	return was_held;
 }
 
 void lease_let_go(const char *lease)
 {
-	lease_release(lease, HOLD_MARK);
-	lease_release(lease, HOLD_LIFE);
-	lease_wake();
+	if (release_holds(lease))
+		lease_wake();
 }
 
 /* It connects a moment after the cluster has formed. */
@@ -118,7 +128,7 @@ static void wait_for_worker(void)
 	}
 }
 
-static bool is_there(const char *name)
+bool lease_exists(const char *name)
 {
 	Lease lease;
 	bool found;
@@ -138,7 +148,7 @@ static void begin_for_connection(Lease *lease, LeaseChange *change, const LeaseR
 	{
 		lease->number = lease_change_submit_once(change, request).revision;
 		lease_hold_confirm(lease->name, lease->number);
-		if (request->length > 0 && !is_there(lease->name)) /* an earlier call's command came first */
+		if (request->length > 0 && !lease_exists(lease->name)) /* an earlier call's command came first */
 			lease_let_go(lease->name);
 		wait_for_worker();
 	}
@@ -164,9 +174,10 @@ void lease_begin(Lease *lease, struct lease_terms terms, const LeaseRequest *req
 		return;
 	}
 	check_room(n);
-	make_name(lease->name);
+	make_name(lease->name, try_cluster_version(operation_types[OPERATION_BEGIN_LEASE].version));
 	lease->terms = terms;
-	(void) lease_change_renew(&change, lease);
+	lease_change_renew(&change, lease)->kind =
+		lease_is_indexed(lease->name) ? OPERATION_BEGIN_LEASE : OPERATION_PUT;
 	if (terms.lock_length > 0)
 		lease_change_place(&change, lease);
 	if (terms.node_id != 0)
@@ -286,7 +297,7 @@ void lease_renew_many(Lease *leases, uint32 n)
 	}
 }
 
-/* Where somebody keeps it alive meanwhile, or has another key go with it, it is tried again. */
+/* The command names all keys, so that privileges and intents apply to them.  It is built again if they change meanwhile (K14). */
 bool lease_end(uint64 number, const LeaseRequest *request)
 {
 	ClientResult first = {0};
@@ -300,12 +311,12 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 		if (lease_find(number, &lease))
 		{
 			lease_change_authorize_end(&change, &lease);
-			lease_change_end(&change, &lease);
+			lease_change_end(&change, &lease, false);
 		}
 		PopActiveSnapshot();
 		if (change.n > 0 && lease_change_submit_once(&change, request).succeeded)
 		{
-			lease_let_go(lease.name);
+			(void) release_holds(lease.name);
 			return true;
 		}
 		CHECK_FOR_INTERRUPTS();

@@ -10,9 +10,6 @@
 #include "store/leases/commands.h"
 #include "store/leases/holds.h"
 
-/* In election timeouts.  A failover must not end a lease that is renewed every third of its TTL. */
-#define LEASE_TTL_MIN 3
-
 /* ttl_ms 0: it lives with this connection. */
 extern struct lease_terms lease_terms_of(uint64 ttl_ms);
 
@@ -27,6 +24,9 @@ extern uint64 lease_count_at_most(void);
 
 /* Begins one with these terms.  Where an earlier call with that request id has, only the number is filled in. */
 extern void lease_begin(Lease *lease, struct lease_terms terms, const LeaseRequest *request);
+
+/* Whether this node has the lease with that name now. */
+extern bool lease_exists(const char *name);
 
 /* Another sign of life; with_terms: it is a lock's, and its holder gives it these terms.  False: it has ended. */
 extern bool lease_renew(const Lease *lease, bool with_terms);
@@ -49,6 +49,10 @@ pg_noreturn extern void lease_raise_ended(int64 number);
 extern uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool waits);
 /* Returns false if this connection does not hold the lock. */
 extern bool lock_release(TextArgument name);
+/* Whether a lock that was released has to last until the transaction ends, because COMMIT checks its token (K15). */
+extern bool lock_release_is_pending(TextArgument name);
+/* Called by hooks.c when a transaction has ended, and its deferred writes have been submitted or dropped. */
+extern void lock_release_pending(void);
 
 /* ---------------------------------------------------------------- batching keep-alives */
 

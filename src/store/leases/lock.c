@@ -10,12 +10,15 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "storage/proc.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
+#include "store/client/deferred_writes.h"
 #include "store/client/privileges.h"
 #include "store/client/relation_locks.h"
 #include "store/engine/applied_tables.h"
@@ -26,16 +29,19 @@
 
 /* As good as for ever. */
 #define WITHOUT_END_MS (UINT64CONST(1) << 40)
-#define APPLY_CHECK_MS 1000
+/* Only its predecessor wakes a waiter, so it checks this often that its own lease exists. */
+#define CHECK_MS 1000
 
 typedef struct Lock
 {
 	TextArgument name;
 	uint64 ttl_ms; /* 0: as long as the connection lives */
 	bool waits;
-	Lease place;  /* this connection's in the queue; number 0: it has none */
-	uint64 first; /* who has it; 0: nobody */
+	Lease place; /* this connection's in the queue; number 0: it has none */
 } Lock;
+
+/* K15: the leases that paxos_unlock() has left for the end of the transaction, in TopMemoryContext. */
+static List *pending_releases = NIL;
 
 /* ---------------------------------------------------------------- the queue */
 
@@ -44,27 +50,24 @@ static bool is_mine(const char *lease)
 	return lease_is_mine(lease, HOLD_LIFE) || lease_is_mine(lease, HOLD_MARK);
 }
 
-/* Who is in the queue, as this node has it. */
-static void read_queue(Lock *lock)
+/* A connection that is not waiting can only have the first place, so the walk seldom goes further. */
+static void find_own_place(Lock *lock)
 {
-	char from[LEASE_KEY_MAX];
-	char below[LEASE_KEY_MAX];
-	uint32 length = lease_lock_key(from, lock->name.data, lock->name.length, "");
 	LeaseWalk walk;
 	LeaseRow row;
 
-	lock->first = lock->place.number = 0;
-	memcpy(below, from, length + 1);
-	below[length - 1] = '0'; /* behind '/' */
+	lock->place.number = 0;
+	if (lease_holder() == 0)
+		return;
 	PushActiveSnapshot(GetLatestSnapshot());
-	lease_walk_begin(&walk, from, below, ForwardScanDirection);
-	while (lease_walk_next(&walk, &row))
+	lease_walk_queue(&walk, lock->name, PG_INT64_MAX);
+	while (lock->place.number == 0 && lease_walk_next(&walk, &row))
 	{
-		if (lock->first == 0 || row.create_revision < lock->first)
-			lock->first = row.create_revision;
-		if (!is_mine(row.key + length))
+		const char *name = row.key + row.key_length - LEASE_NAME_LENGTH;
+
+		if (!is_mine(name))
 			continue;
-		strlcpy(lock->place.name, row.key + length, sizeof(lock->place.name));
+		strlcpy(lock->place.name, name, sizeof(lock->place.name));
 		lock->place.number = row.create_revision;
 	}
 	lease_walk_end(&walk);
@@ -80,12 +83,6 @@ static struct lease_terms terms_of(const Lock *lock, uint64 ttl_ms)
 	return terms;
 }
 
-static void enter(Lock *lock)
-{
-	lease_begin(&lock->place, terms_of(lock, 0), LEASE_NO_REQUEST);
-	read_queue(lock);
-}
-
 /* Whether DDL or VACUUM FULL could make apply wait for this transaction. */
 static bool may_block_apply(void)
 {
@@ -98,34 +95,59 @@ static bool may_block_apply(void)
 	return false;
 }
 
+static void end_wait(int code, Datum wait)
+{
+	lease_wait_end((LeaseWait *) DatumGetPointer(wait));
+}
+
 /*
+ * Waits until the place with that key is gone, or for CHECK_MS at most.  Returns whether it is gone.
+ *
  * W24.  The lock is released through apply.  A waiter that apply may be waiting for therefore checks that apply moves, and fails
  * after paxoskv.commit_timeout like any other wait for it.
  */
-static void wait_for_change(LeaseWait *wait, uint64 deadline, bool watches_apply)
+static bool wait_for_place(const char *place, uint64 deadline, bool watches_apply)
 {
-	lease_wait(wait, watches_apply ? Min(deadline, clock_ms() + APPLY_CHECK_MS) : deadline);
-	if (watches_apply && clock_ms() < deadline)
-		(void) client_wait_for_applied(pg_atomic_read_u64(&paxos_shared->chosen_slot));
-}
-
-static void wait_for_turn(Lock *lock)
-{
-	uint64 deadline = clock_ms() + (LockTimeout > 0 ? (uint64) LockTimeout : WITHOUT_END_MS);
-	uint64 number = lock->place.number;
-	bool watches_apply = may_block_apply();
-	char prefix[LEASE_KEY_MAX];
+	const char *lease = place + strlen(place) - LEASE_NAME_LENGTH;
 	LeaseWait wait;
 
-	lease_lock_key(prefix, lock->name.data, lock->name.length, "");
-	lease_wait_begin(&wait, prefix);
-	for (read_queue(lock); lock->place.number == number && lock->first != number && clock_ms() < deadline;
-		 read_queue(lock))
-		wait_for_change(&wait, deadline, watches_apply);
+	lease_wait_begin(&wait, place);
+	PG_ENSURE_ERROR_CLEANUP(end_wait, PointerGetDatum(&wait));
+	{
+		if (lease_exists(lease))
+			lease_wait(&wait, Min(deadline, clock_ms() + CHECK_MS));
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(end_wait, PointerGetDatum(&wait));
 	lease_wait_end(&wait);
-	if (lock->place.number != number)
-		lease_raise_ended((int64) number);
-	if (lock->first != number)
+	if (watches_apply && clock_ms() < deadline)
+		(void) client_wait_for_applied(pg_atomic_read_u64(&paxos_shared->chosen_slot));
+	return !lease_exists(lease);
+}
+
+/* The predecessor may leave without having had the lock, and then there is another one. */
+static void wait_for_turn(Lock *lock, const char *predecessor)
+{
+	uint64 deadline = clock_ms() + (LockTimeout > 0 ? (uint64) LockTimeout : WITHOUT_END_MS);
+	bool watches_apply = may_block_apply();
+	MemoryContext round =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv lock wait", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(round);
+	char place[LEASE_KEY_MAX];
+
+	while (predecessor != NULL && clock_ms() < deadline)
+	{
+		if (predecessor != place)
+			strlcpy(place, predecessor, sizeof(place));
+		MemoryContextReset(round);
+		predecessor = wait_for_place(place, deadline, watches_apply)
+						  ? lease_predecessor(lock->name, lock->place.number)
+						  : place;
+		if (!lease_exists(lock->place.name))
+			lease_raise_ended((int64) lock->place.number);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(round);
+	if (predecessor != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("could not acquire lock \"%.*s\" within lock_timeout", (int) lock->name.length,
@@ -159,24 +181,25 @@ static bool settle(Lock *lock)
 /* Takes a place and waits for its turn.  False: somebody has it, and it is not to be waited for. */
 static bool take(Lock *lock)
 {
-	uint64 applied = client_commands_applied();
+	const char *predecessor;
 
-	enter(lock);
-	if (lock->first == lock->place.number && lock->ttl_ms == 0)
-		return true;
-	if (lock->first != lock->place.number && !lock->waits)
+	lease_begin(&lock->place, terms_of(lock, 0), LEASE_NO_REQUEST);
+	predecessor = lease_predecessor(lock->name, lock->place.number);
+	if (predecessor != NULL && !lock->waits)
 	{
 		(void) lease_end(lock->place.number, LEASE_NO_REQUEST);
 		lease_let_go(lock->place.name);
 		return false;
 	}
-	if (lock->first != lock->place.number)
+	if (predecessor != NULL)
 	{
-		command_discount(applied); /* a place that is given up is gone */
-		wait_for_turn(lock);
+		wait_for_turn(lock, predecessor);
 		lease_hold_note_granted(lock->place.name);
+		/* K10: this node may be behind, and the lease may have expired during the wait. */
+		if (lock->ttl_ms == 0)
+			(void) client_wait_for_read(READ_LINEARIZABLE);
 	}
-	if (!settle(lock))
+	if (lock->ttl_ms > 0 ? !settle(lock) : !lease_exists(lock->place.name))
 		lease_raise_ended((int64) lock->place.number);
 	return true;
 }
@@ -184,6 +207,7 @@ static bool take(Lock *lock)
 /* Who fails, or is cancelled, gives up his place. */
 static bool try_to_take(Lock *lock)
 {
+	uint64 applied = client_commands_applied();
 	volatile bool taken = false;
 
 	PG_TRY();
@@ -192,6 +216,7 @@ static bool try_to_take(Lock *lock)
 	}
 	PG_CATCH();
 	{
+		command_discount(applied); /* a place that is given up is gone */
 		lease_let_go(lock->place.name);
 		PG_RE_THROW();
 	}
@@ -213,6 +238,32 @@ static void disown_if_pooled(Lock *lock)
 	lock->place = (Lease){0};
 }
 
+static char *find_pending_release(const Lock *lock)
+{
+	ListCell *cell;
+
+	foreach (cell, pending_releases)
+		if (lock->place.number != 0 && strcmp(lfirst(cell), lock->place.name) == 0)
+			return lfirst(cell);
+	return NULL;
+}
+
+/* Returns false if the lock has ended. */
+static bool take_again(Lock *lock)
+{
+	char *pending = find_pending_release(lock);
+
+	/* A function that asks for a ttl takes nothing from who called it. */
+	if (pending == NULL && lease_is_mine(lock->place.name, HOLD_LIFE))
+		lock->ttl_ms = 0;
+	if (lease_predecessor(lock->name, lock->place.number) != NULL || !settle(lock))
+		return false;
+	pending_releases = list_delete_ptr(pending_releases, pending);
+	if (pending != NULL)
+		pfree(pending);
+	return true;
+}
+
 uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool waits)
 {
 	Lock *lock = palloc(sizeof(Lock));
@@ -222,20 +273,16 @@ uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool waits)
 	privileges_check_lock(name);
 	if (!waits)
 		(void) client_wait_for_read(READ_LINEARIZABLE);
-	read_queue(lock);
+	find_own_place(lock);
 	disown_if_pooled(lock);
 	if (lock->place.number != 0)
 	{
-		/* A function that asks for a ttl takes nothing from who called it. */
-		if (lease_is_mine(lock->place.name, HOLD_LIFE))
-			lock->ttl_ms = 0;
-		if (lock->first == lock->place.number && settle(lock))
+		if (take_again(lock))
 			return lock->place.number;
 		lock->ttl_ms = requested_ttl_ms;
 		lease_let_go(lock->place.name);
-		read_queue(lock);
 	}
-	if (lock->first != 0 && !waits)
+	if (!waits && lease_predecessor(name, PG_INT64_MAX) != NULL)
 		return 0;
 	if (!try_to_take(lock))
 		return 0;
@@ -258,15 +305,61 @@ bool lock_acquire_again(TextArgument name, uint64 token, uint64 ttl_ms)
 	return lease_renew(&lock.place, true);
 }
 
+/* ---------------------------------------------------------------- releasing it */
+
+static bool is_checked_at_commit(const Lock *lock)
+{
+	char place[LEASE_KEY_MAX];
+	char lease[LEASE_KEY_MAX];
+
+	lease_lock_key(place, lock->name.data, lock->name.length, lock->place.name);
+	lease_key(lease, lock->place.name);
+	return deferred_writes_checks(LEASES_PARTITION, place) || deferred_writes_checks(LEASES_PARTITION, lease);
+}
+
+/* No command can be submitted while a transaction aborts, so the lock is tied to the connection, and the keeper ends it. */
+static bool release_later(Lock *lock)
+{
+	MemoryContext caller;
+
+	if (lease_is_mine(lock->place.name, HOLD_MARK) && !settle(lock))
+		return false;
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	pending_releases = lappend(pending_releases, pstrdup(lock->place.name));
+	MemoryContextSwitchTo(caller);
+	return true;
+}
+
+bool lock_release_is_pending(TextArgument name)
+{
+	Lock lock = {.name = name};
+
+	if (pending_releases != NIL)
+		find_own_place(&lock);
+	return find_pending_release(&lock) != NULL;
+}
+
+void lock_release_pending(void)
+{
+	ListCell *cell;
+
+	foreach (cell, pending_releases)
+		lease_let_go(lfirst(cell));
+	list_free_deep(pending_releases);
+	pending_releases = NIL;
+}
+
 bool lock_release(TextArgument name)
 {
 	Lock lock = {.name = name};
 	bool ended;
 
 	client_require_database();
-	read_queue(&lock);
-	if (lock.place.number == 0)
+	find_own_place(&lock);
+	if (lock.place.number == 0 || find_pending_release(&lock) != NULL)
 		return false;
+	if (is_checked_at_commit(&lock))
+		return release_later(&lock);
 	ended = lease_end(lock.place.number, LEASE_NO_REQUEST);
 	lease_let_go(lock.place.name);
 	return ended;

@@ -3,11 +3,14 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
+#include "tcop/pquery.h"
 
 #include "pg_compat.h"
 #include "libs/command/leases.h"
+#include "store/catalog/caller.h"
 #include "store/leases/wait.h"
 #include "store/shared/clock.h"
 #include "store/shared/watchers.h"
@@ -27,11 +30,38 @@ void lease_nap(uint64 ms)
 	CHECK_FOR_INTERRUPTS();
 }
 
+/*
+ * H6: returns the running statement if it is SELECT f(), so that the watch can decide whether its snapshot is needed.  The watch accepts
+ * only a function without a result.  A token needs no snapshot either, so it is left out of this copy.
+ */
+static const ExprContext *waiting_statement(void)
+{
+	ExprContext *context;
+	PlannedStmt *plan;
+	FuncExpr *call;
+
+	if (ActivePortal == NULL || ActivePortal->queryDesc == NULL || caller_is_remote())
+		return NULL;
+	plan = ActivePortal->queryDesc->plannedstmt;
+	if (!IsA(plan->planTree, Result) || list_length(plan->planTree->targetlist) != 1)
+		return NULL;
+	plan = copyObjectImpl(plan);
+	call = (FuncExpr *) linitial_node(TargetEntry, plan->planTree->targetlist)->expr;
+	if (!IsA(call, FuncExpr) || call->funcresulttype != INT8OID)
+		return NULL;
+	call->funcresulttype = VOIDOID;
+	context = makeNode(ExprContext);
+	context->ecxt_estate = makeNode(EState);
+	context->ecxt_estate->es_plannedstmt = plan;
+	return context;
+}
+
 void lease_wait_begin(LeaseWait *wait, const char *prefix)
 {
 	wait->polls = watch_ring() == NULL;
 	if (!wait->polls)
-		watch_wait_begin(&wait->watch, partition, (TextArgument){prefix, (uint32) strlen(prefix)}, NULL);
+		watch_wait_begin(&wait->watch, partition, (TextArgument){prefix, (uint32) strlen(prefix)},
+						 waiting_statement());
 }
 
 void lease_wait(LeaseWait *wait, uint64 until)
@@ -42,7 +72,7 @@ void lease_wait(LeaseWait *wait, uint64 until)
 		return;
 	if (wait->polls)
 		lease_nap(Min(until - now, POLL_MS));
-	else if (!watch_wait(&wait->watch, until))
+	else if (!watch_wait(&wait->watch, until) && clock_ms() + NAP_MS < until)
 		lease_nap(NAP_MS);
 }
 

@@ -42,6 +42,12 @@ static enum shard_verdict *served_verdict = NULL;
 
 /* ---------------------------------------------------------------- values */
 
+/* The overloads with these types convert their argument, and are sent as the variant that takes text. */
+static bool is_sent_as_text(Oid type)
+{
+	return type == ANYELEMENTOID || type == CHAROID;
+}
+
 static void write_value(struct shard_writer *writer, Oid type, Datum value, bool is_null)
 {
 	bool is_varlena;
@@ -107,7 +113,8 @@ static ShardCall function_call(FunctionCallInfo fcinfo, const struct shard_membe
 	(void) get_func_signature(fcinfo->flinfo->fn_oid, &types, &n);
 	shard_write_string(&call.arguments, get_func_name(fcinfo->flinfo->fn_oid));
 	for (int i = 0; i < n; i++)
-		write_value(&call.arguments, types[i], fcinfo->args[i].value, fcinfo->args[i].isnull);
+		write_value(&call.arguments, is_sent_as_text(types[i]) ? TEXTOID : types[i], fcinfo->args[i].value,
+					fcinfo->args[i].isnull);
 	if (fcinfo->flinfo->fn_retset)
 	{
 		call.on_part = receive_row;
@@ -165,6 +172,7 @@ Datum shard_call_first(FunctionCallInfo fcinfo, TextArgument request_id, bool ma
 typedef struct HeldLock
 {
 	uint64 token;
+	uint64 holder;           /* see lease_holder() */
 	uint64 ttl_ms;           /* 0 if the outcome of changing it is unknown */
 	TimestampTz transaction; /* the start of the one that took it */
 	char name[FLEXIBLE_ARRAY_MEMBER];
@@ -172,11 +180,21 @@ typedef struct HeldLock
 
 static List *held_locks = NIL;
 
-/* Returns NULL if this session has not taken the lock. */
+static void forget_held_lock(HeldLock *held)
+{
+	held_locks = list_delete_ptr(held_locks, held);
+	command_holds_forwarded_locks = held_locks != NIL;
+	lease_release_elsewhere(held->holder);
+	pfree(held);
+}
+
+/* Returns NULL if this session has not taken the lock, or has run DISCARD ALL since. */
 static HeldLock *find_held_lock(TextArgument name)
 {
 	ListCell *cell;
 
+	while (held_locks != NIL && ((HeldLock *) linitial(held_locks))->holder != lease_holder())
+		forget_held_lock(linitial(held_locks));
 	foreach (cell, held_locks)
 	{
 		HeldLock *held = lfirst(cell);
@@ -187,19 +205,13 @@ static HeldLock *find_held_lock(TextArgument name)
 	return NULL;
 }
 
-static void forget_held_lock(HeldLock *held)
-{
-	held_locks = list_delete_ptr(held_locks, held);
-	command_holds_forwarded_locks = held_locks != NIL;
-	pfree(held);
-}
-
 static void note_held_lock(TextArgument name, uint64 token, uint64 ttl_ms)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
 	HeldLock *held = palloc0(sizeof(*held) + name.length + 1);
 
 	held->token = token;
+	held->holder = lease_hold_elsewhere();
 	held->ttl_ms = ttl_ms;
 	held->transaction = GetCurrentTransactionStartTimestamp();
 	memcpy(held->name, name.data, name.length);
@@ -380,6 +392,14 @@ void shard_route_read(FunctionCallInfo fcinfo, const struct shard_span *span,
 
 /* ---------------------------------------------------------------- serving a function */
 
+static bool is_overload(const FormData_pg_proc *function)
+{
+	for (int i = 0; i < function->pronargs; i++)
+		if (is_sent_as_text(function->proargtypes.values[i]))
+			return true;
+	return false;
+}
+
 /* Anybody who may create functions could have made one with the same name. */
 static Oid find_function(const char *name)
 {
@@ -393,10 +413,11 @@ static Oid find_function(const char *name)
 
 			for (int j = 0; j < candidates->n_members; j++)
 			{
-				Oid function = ((Form_pg_proc) GETSTRUCT(&candidates->members[j]->tuple))->oid;
+				Form_pg_proc function = (Form_pg_proc) GETSTRUCT(&candidates->members[j]->tuple);
 
-				if (getExtensionOfObject(ProcedureRelationId, function) == extension)
-					found = function;
+				if (!is_overload(function) &&
+					getExtensionOfObject(ProcedureRelationId, function->oid) == extension)
+					found = function->oid;
 			}
 			ReleaseSysCacheList(candidates);
 		}

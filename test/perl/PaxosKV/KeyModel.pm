@@ -193,7 +193,8 @@ sub draw_check
 	my $lease = pick(@{ $self->{leases} });
 	if ($kind eq 'lease' && $lease)
 	{
-		return ($lease->{lock} ? { lock => $lease->{lock}, token => 0 + $lease->{number} } : { lease => 0 + $lease->{number} }, $lease->{hours});
+		my $number = pick(0 + $lease->{number}, "$lease->{number}");
+		return ($lease->{lock} ? { lock => $lease->{lock}, token => $number } : { lease => $number }, $lease->{hours});
 	}
 	return ({ %check, value => "$value", compare => $compare }, $row && $holds{ $row->{value} cmp $value }) if $kind eq 'value';
 	if ($kind eq 'number')
@@ -329,6 +330,7 @@ sub draw_lease_call
 	my ($self) = @_;
 	my ($key, $hours, $lease) = (pick(qw(x y)), pick(1 .. 3), pick(@{ $self->{leases} }, $self->{lock} // ()));
 	my ($attached, $leased) = ($self->{attached}, "partition => '$self->{partition} leased'");
+	my $value = pick(q{''}, 7, q{'{}'::jsonb});
 	my @choices = (
 		sub { "paxos_lease('$hours hours')", $self->new_lease(hours => $hours) },
 		(sub { $self->draw_lock }) x 2,
@@ -337,7 +339,7 @@ sub draw_lease_call
 		sub { "ARRAY(SELECT key FROM paxos_range($leased))", [ grep { $attached->{$_}{hours} } sort keys %$attached ] });
 	push @choices, (sub { "paxos_end_lease($lease->{number})", end_lease($lease) }) x 2,
 	  sub { hours_left($lease->{number}), $lease->{hours}, !$lease->{hours} },
-	  sub { "paxos_lease_put($lease->{number}, '$key', '', $leased) > 0", boolean($lease->{hours} && ($attached->{$key} = $lease)), !$lease->{hours} }
+	  sub { "paxos_lease_put($lease->{number}, '$key', $value, $leased) > 0", boolean($lease->{hours} && ($attached->{$key} = $lease)), !$lease->{hours} }
 	  if $lease;
 	my ($sql, $expected, $has_ended) = pick(@choices)->();
 	return { sql => $sql, $has_ended ? (errors => ['42704']) : (expected => $expected) };

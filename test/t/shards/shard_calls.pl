@@ -153,6 +153,11 @@ subtest 'leases and locks' => sub {
 	is($session->ask("SELECT paxos_lock('job', '1 min') = paxos_try_lock('job', '1 min')")->{value}, 't', 'a transaction can take its lock again');
 	on('a', "SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity WHERE query LIKE 'SELECT paxoskv.shard_call%' AND state = 'idle'");
 	is($session->ask("SELECT paxos_unlock('job')")->{value}, 't', 'and a session can release it over a new link');
+	$token = $session->ask("SELECT paxos_lock('job', '1 min')")->{value};
+	$session->ask('DISCARD ALL');
+	is($session->ask("SELECT paxos_unlock('job')")->{value}, 'f', 'but not after DISCARD ALL');
+	is(on('c', "SELECT paxos_lease_put($token, 'alive', 7, 'nodes') > 0, paxos_get('alive', 'nodes'), paxos_end_lease($token)"), 't|7|t',
+		'a value of any type is forwarded');
 };
 
 subtest 'transactions that wait for COMMIT' => sub {

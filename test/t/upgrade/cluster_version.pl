@@ -95,10 +95,26 @@ $cluster->discard;
 # In the first epoch, paxos_clear_all() used to clear the cluster's own partition too.  The nodes crash, because a leader that shuts down hands
 # over, which begins the second epoch.
 $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
+my $old_token = $cluster->query(1, q{SELECT paxos_lock('queue', '1 h')});
+$cluster->query(1, "SELECT paxos_lease_put($old_token, 'leased', '')");
 $cluster->stop($_, 'immediate') for $cluster->ids;
 restart_with(undef, $cluster->ids);
+my @waiters = map { $cluster->patient_client($_) } 2, 3;
+$waiters[0]->send(q{SELECT paxos_lock('queue')});
+$cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 2, 'a lock of 0.5.0 gets a waiter before the version rises');
 $cluster->query($_, 'ALTER EXTENSION paxoskv UPDATE') for $cluster->ids;
 $cluster->comes_to_show(1, $versions, 'version/6', 'the version rises after an upgrade with all nodes stopped');
+$waiters[1]->send(q{SELECT paxos_lock('queue')});
+$cluster->comes_to_show(1, q{SELECT count(*), (SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'number/%') FROM paxoskv.locks}, '3|1',
+	'... and another afterwards, whose lease alone is indexed');
+is($cluster->query(1, "SELECT paxoskv.lease_of('default', 'leased'), paxos_end_lease($old_token), paxos_get('leased')"), "$old_token|t|",
+	'the lease of 0.5.0 ends with its key');
+for my $i (0, 1)
+{
+	is(($cluster->answers_of($waiters[$i]))[0]->{value}, $cluster->query(2 + $i, 'SELECT token FROM paxoskv.locks WHERE held'), "waiter $i gets the lock");
+	is($waiters[1]->await(0.2), undef, '... while the next one waits') if $i == 0;
+	$cluster->ask($waiters[$i], q{SELECT paxos_unlock('queue')});
+}
 $cluster->query(1, q{SELECT paxos_clear_all(current_setting('paxoskv.cluster_name'))});
 is($cluster->query(1, "SELECT epoch FROM paxos_status(); $versions"), "1\nversion/6", '... and paxos_clear_all() keeps it');
 $cluster->discard;

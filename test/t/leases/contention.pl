@@ -1,0 +1,150 @@
+# Leases and locks that many clients use at once: what a waiter costs and may do, and what a keep-alive must not disturb.
+
+use strict;
+use warnings;
+
+use PaxosKV::Cluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Cluster->new(nodes => 3);
+my ($client, $other) = map { $cluster->patient_client(1) } 1, 2;
+
+sub value { my ($session, $statement) = @_; return $cluster->ask($session, $statement)->{value}; }
+sub commands { return $cluster->query($_[0], 'SELECT commands FROM paxos_status()'); }
+sub passes { return value($client, qq{SELECT paxos_txn('[$_[0]]', '[]', '[]') -> 'succeeded'}); }
+
+sub wait_for_queue
+{
+	my ($name, $n) = @_;
+	$cluster->wait_for("$n in the queue", sub { $cluster->query(1, "SELECT count(*) FROM paxoskv.locks WHERE name = '$name'") == $n });
+	return;
+}
+
+# Returns the number of pages that a query reads on its second run.
+sub pages
+{
+	my ($query) = @_;
+	my $plan = $cluster->query(1, "$query \\g /dev/null\nEXPLAIN (ANALYZE, BUFFERS, FORMAT YAML) $query");
+	return ($plan =~ /Shared Hit Blocks: (\d+)/)[0] + ($plan =~ /Shared Read Blocks: (\d+)/)[0];
+}
+
+# ---------------------------------------------------------------- waiters
+
+my $token = value($client, q{SELECT paxos_lock('queue', '1 h')});
+my @waiters = map { $cluster->patient_client(1) } 0 .. 2;
+my $last_pid = value($waiters[2], 'SELECT pg_backend_pid()');
+for my $i (0 .. 2)
+{
+	$waiters[$i]->send(q{SELECT paxos_lock('queue') AS token});
+	wait_for_queue('queue', $i + 2);
+}
+my @tokens = split /\n/, $cluster->query(1, q{SELECT token FROM paxoskv.locks WHERE NOT held ORDER BY 1});
+is(passes(qq{{"lock": "queue", "token": $token}}), 'true', "the holder's token passes the fencing check");
+is(passes(qq{{"lock": "queue", "token": $tokens[0]}}), 'false', "a waiter's token does not");
+
+# A waiter also wakes once a second.
+sub wakeups { return (slurp_file("/proc/$last_pid/status") =~ /^voluntary_ctxt_switches:\s*(\d+)/m)[0] - time; }
+my $wakeups = wakeups();
+$other->ask(q{SET lock_timeout = '1ms'});
+$other->ask(q{SELECT paxos_lock('queue')}) for 1 .. 30;
+$other->ask('RESET lock_timeout');
+wait_for_queue('queue', 4);
+cmp_ok(wakeups() - $wakeups, '<', 15, 'a waiter sleeps while others join and leave the queue');
+
+# A waiter's snapshot counts for a moment each second, so one VACUUM can be unlucky.
+$cluster->query(1, 'CREATE TABLE garbage AS SELECT generate_series(1, 1000); DELETE FROM garbage');
+my $is_vacuumed = sub { $cluster->query(1, "VACUUM garbage;\nSELECT pg_relation_size('garbage')") == 0 };
+ok(eval { $cluster->wait_for('VACUUM to remove the rows', $is_vacuumed); 1 }, 'waiters do not hold back VACUUM');
+
+value($client, "SELECT paxos_end_lease($tokens[1])");
+is(($cluster->answers_of($waiters[1]))[0]->{state}, '42704', 'a waiter notices that its own lease was ended');
+is($waiters[2]->await(0.2), undef, '... and its successor keeps waiting');
+value($client, "SELECT paxos_end_lease($token)");
+is(($cluster->answers_of($waiters[0]))[0]->{value}, $tokens[0], 'the first waiter gets the lock');
+my $last_write = "SELECT revision FROM paxoskv.kv WHERE key LIKE 'lease/%' AND create_revision = $tokens[2]";
+value($waiters[0], q{SELECT paxos_unlock('queue')});
+is(($cluster->answers_of($waiters[2]))[0]->{value}, $tokens[2], 'the last one follows');
+is($cluster->query(1, $last_write), $tokens[2], '... without a further write');
+value($waiters[2], q{SELECT paxos_unlock('queue')});
+
+# ---------------------------------------------------------------- ending a lease through a node that is behind
+
+# Runs the statement on node 1 after node 2 has built the command that ends the lease.  Returns how many commands node 2 needed.
+sub end_despite
+{
+	my ($lease, $statement) = @_;
+	my $ender = $cluster->patient_client(2);
+	$cluster->wait_until_equal;
+	my ($before, $apply) = (commands(2), $cluster->worker_pid(2, 'apply'));
+	kill 'STOP', $apply;
+	value($client, $statement);
+	$ender->send("SELECT paxos_end_lease($lease) AS behind");
+	$cluster->wait_for('the call to wait',
+		sub { $cluster->query(2, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%AS behind%' AND wait_event_type = 'Extension'}) == 1 });
+	kill 'CONT', $apply;
+	is(($cluster->answers_of($ender))[0]->{value}, 't', "a lease ends despite $statement");
+	return commands(2) - $before;
+}
+
+my $lease = value($client, q{SELECT paxos_lease('1 h')});
+value($client, "SELECT paxos_lease_put($lease, 'raced/old', '')");
+is(end_despite($lease, "SELECT paxos_keep_alive($lease)"), 1, '... with one command');
+$lease = value($client, q{SELECT paxos_lease('1 h')});
+end_despite($lease, "SELECT paxos_lease_put($lease, 'raced/put', '')");
+$lease = value($client, q{SELECT paxos_lease('1 h')});
+end_despite($lease, qq{SELECT paxos_txn('[]', '[{"op": "put", "key": "raced/txn", "value": "", "lease": $lease}]', '[]')});
+is(value($client, q{SELECT count(*) FROM paxos_prefix('raced/')}), 0, 'no key has outlived its lease');
+
+# ---------------------------------------------------------------- finding a lease among many
+
+value($client, q{SELECT count(paxos_lease_put(paxos_lease('1 h'), 'sessions/' || i, '')) FROM generate_series(1, 300) AS i});
+$lease = value($client, q{SELECT paxos_lease('1 h')});
+value($client, "SELECT paxos_lease_put($lease, 'sessions/last', '')");
+is(value($client, q{SELECT paxoskv.lease_of('default', 'sessions/last')}), $lease, 'paxoskv.lease_of()');
+cmp_ok(pages(q{SELECT paxoskv.lease_of('default', 'sessions/last')}), '<', 20, '... does not read the keys of older leases');
+value($client, "SELECT paxos_end_lease($lease)");
+cmp_ok(pages("SELECT paxos_end_lease($lease)"), '<', 10, 'a call on an ended lease does not read the other leases');
+
+# ---------------------------------------------------------------- arguments
+
+$lease = value($client, q{SELECT paxos_lease('1 h')});
+is(passes(qq{{"lease": "$lease"}}), 'true', 'a lease can be a JSON string');
+is($client->ask(qq{SELECT paxos_txn('[{"lease": "$_"}]', '[]', '[]')})->{state}, '22023', "... but not \"$_\"") for '', '7 up', '-1';
+is($client->ask(qq{SELECT paxos_lease_put($lease, 'typed/' || i, v) FROM (VALUES (1, '[1,2]'::jsonb), (2, '{}')) AS t (i, v)})->{state},
+	'00000', 'paxos_lease_put() takes jsonb');
+$client->ask(qq{SELECT paxos_lease_put($lease, 'typed/' || i, 7) FROM generate_series(3, 4) AS i});
+is(value($client, q{SELECT string_agg(value, ' ' ORDER BY key) FROM paxos_prefix('typed/')}), '[1, 2] {} 7 7', '... and integers');
+is($client->ask(q{SELECT paxos_lease('1 s')})->{state}, '00000', 'a TTL of one second');
+
+# ---------------------------------------------------------------- deferred writes
+
+$client->ask('SET paxoskv.in_transaction = join');
+for my $case ([ 'paxos_keep_alive', '00000' ], [ 'paxos_end_lease', '40001' ])
+{
+	$client->ask($_) for 'BEGIN', qq{SELECT paxos_txn('[{"lease": $lease}]', '[{"op": "put", "key": "checked", "value": ""}]', '[]')};
+	value($other, "SELECT $case->[0]($lease)");
+	is($client->ask('COMMIT')->{state}, $case->[1], "COMMIT after a check of the lease and $case->[0]()");
+}
+
+$lease = value($client, q{SELECT paxos_lease('1 h')});
+$client->ask($_) for 'BEGIN', q{SELECT paxos_put('twice', 'first'), paxos_put('once', 'kept')}, "SELECT paxos_lease_put($lease, 'twice', 'second')", 'COMMIT';
+is(value($other, q{SELECT concat_ws(' ', paxos_get('twice'), paxoskv.lease_of('default', 'twice'), paxos_get('once'))}),
+	"second $lease kept", 'paxos_lease_put() replaces a deferred write of its key');
+
+for my $case ([ 'NULL', 'ROLLBACK', '' ], [ q{'1 h'}, 'ROLLBACK', '' ], [ 'NULL', 'COMMIT', 'done' ], [ q{'1 h'}, 'COMMIT', 'done' ])
+{
+	my ($ttl, $end, $result) = @$case;
+	$client->ask('BEGIN');
+	$token = value($client, "SELECT paxos_try_lock('job', $ttl)");
+	$client->ask(qq{SELECT paxos_txn('[{"lock": "job", "token": $token}]', '[{"op": "put", "key": "result/$token", "value": "done"}]', '[]')});
+	is(value($client, q{SELECT paxos_unlock('job') AND NOT paxos_unlock('job')}), 't', "paxos_unlock() after a deferred check of the token, with TTL $ttl");
+	is(value($other, q{SELECT paxos_try_lock('job') IS NULL}), 't', '... keeps the lock for the transaction');
+	is($client->ask($end)->{state}, '00000', "... until $end");
+	value($other, q{SELECT paxos_lock('job')});
+	is(value($other, "SELECT coalesce(paxos_get('result/$token'), '')") // '', $result, '... and the next holder sees the outcome');
+	value($other, q{SELECT paxos_unlock('job')});
+}
+
+$cluster->wait_until_equal;
+done_testing();
