@@ -93,16 +93,18 @@ static List *find_targets(void)
 	for (uint32 i = 0; i < members->config.n_members && paxoskv_relay_roles[0] != '\0'; i++)
 	{
 		uint32 node_id = members->config.members[i].node_id;
+		const char *address = term_node_fact(node_id, NODE_ADDRESS);
 		NodeReport report;
 		TermView *target;
 
-		if (node_id == (uint32) paxoskv_node_id || members->config.members[i].learner ||
+		/* A node that has just joined may have published its report before its address. */
+		if (address == NULL || node_id == (uint32) paxoskv_node_id || members->config.members[i].learner ||
 			!members->servers[i].live || !node_report_read(node_id, &report) ||
 			report.fitness == UNFIT_STOPPING)
 			continue;
 		target = palloc0(sizeof(TermView));
 		target->primary_id = node_id;
-		strlcpy(target->address, term_node_fact(node_id, NODE_ADDRESS), sizeof(target->address));
+		strlcpy(target->address, address, sizeof(target->address));
 		targets = lappend(targets, target);
 	}
 	return targets;

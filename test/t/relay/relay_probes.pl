@@ -41,4 +41,15 @@ $admin->ask('COMMIT');
 comes_to_be_healthy($cluster, $witness);
 is($cluster->primary, $primary, '... causes no failover');
 
+# A node that has just joined can publish its first report before its address.  Here, one node is made to lack that key.
+my $node = $cluster->node($witness);
+$cluster->expect_refusals;
+$node->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
+$node->restart;
+$node->safe_psql($database, "DELETE FROM paxoskv.kv WHERE key = 'primary/node/$secondary'");
+$node->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'\n");
+$admin->ask("ALTER DATABASE $database CONNECTION LIMIT 0");
+$node->restart;
+comes_to_report($cluster, $secondary, "\\w+ $witness relay .* to node $primary.*too many connections", 'a node probes although it lacks an address');
+
 done_testing();
