@@ -46,6 +46,18 @@ func (c *etcd) lock(name string) error {
 	return concurrency.NewMutex(session, name).Lock(context.Background())
 }
 
+func (c *etcd) lockAndUnlock(name string, held func()) error {
+	session, err := concurrency.NewSession(c.Client, concurrency.WithTTL(10))
+	for err == nil {
+		mutex := concurrency.NewMutex(session, name)
+		if err = mutex.Lock(context.Background()); err == nil {
+			held()
+			err = mutex.Unlock(context.Background())
+		}
+	}
+	return err
+}
+
 func (c *etcd) lease(ttl time.Duration) error {
 	_, err := c.Grant(context.Background(), int64(ttl.Seconds()))
 	return err

@@ -26,6 +26,8 @@ type client interface {
 	watch(prefix string, ready func(), told func(value string)) error
 	// lock returns when it has the lock, which lives with this client.
 	lock(name string) error
+	// lockAndUnlock takes the lock, calls held and releases it, for ever.
+	lockAndUnlock(name string, held func()) error
 	// keepAlive begins n leases and keeps them alive for ever; it calls ready when all have begun, and answered for each
 	// keep-alive.
 	keepAlive(n int, ttl time.Duration, ready func(), answered func(alive bool))
@@ -155,6 +157,53 @@ func idle(watchers int) func(s *system) string {
 		latencyWith, processorWith := steadyPuts(s)
 		return figure(latency.Microseconds(), "us without") + figure(latencyWith.Microseconds(), "us with") +
 			figure(processor.Microseconds(), "us CPU without") + figure(processorWith.Microseconds(), "us CPU with")
+	}
+}
+
+// watchedPuts measures the servers' CPU time per put of a key with 300 watchers, or with as many that watch other long prefixes.
+func watchedPuts(areConcerned bool) func(s *system) string {
+	return func(s *system) string {
+		const watchers, puts, stem = 300, 500, "tenants/0123456789abcdef0123456789abcdef/services/0123456789abcdef0123456789abcdef/"
+		var wait sync.WaitGroup
+		wait.Add(watchers)
+		for i := range watchers {
+			c, prefix := s.client(i), fmt.Sprintf("%s%04d/", stem, i)
+			if areConcerned {
+				prefix = stem + "written/"
+			}
+			go func() { check(c.watch(prefix, wait.Done, func(string) { wait.Done() })) }()
+		}
+		wait.Wait()
+		time.Sleep(time.Second)
+		writer := s.client(0)
+		used := processorTime(s.pids)
+		for range puts {
+			if areConcerned {
+				wait.Add(watchers)
+			}
+			check(writer.put(stem+"written/key", "value"))
+			wait.Wait()
+		}
+		return figure(((processorTime(s.pids) - used) / puts).Microseconds(), "us CPU")
+	}
+}
+
+// contention measures the servers' CPU time per handover of a lock that all clients keep asking for.
+func contention(contenders int) func(s *system) string {
+	return func(s *system) string {
+		const seconds = 5
+		var handovers atomic.Int64
+		for i := range contenders {
+			c := s.client(i)
+			go func() {
+				check(c.lockAndUnlock(fmt.Sprint("contended ", os.Getpid()), func() { handovers.Add(1) }))
+			}()
+		}
+		time.Sleep(2 * time.Second)
+		used, before := processorTime(s.pids), handovers.Load()
+		time.Sleep(seconds * time.Second)
+		n := handovers.Load() - before
+		return figure((processorTime(s.pids)-used).Microseconds()/n, "us CPU") + figure(n/seconds, "/s")
 	}
 }
 
@@ -297,6 +346,10 @@ var measures = []struct {
 	{"events a second, 1,000 watchers", 8, events(1000)},
 	{"a put without / with 1,000 idle watchers", 1, idle(1000)},
 	{"a put without / with 2,000 idle watchers", 1, idle(2000)},
+	{"CPU per put with 300 watchers of it", 1, watchedPuts(true)},
+	{"CPU per put with 300 watchers of other long prefixes", 1, watchedPuts(false)},
+	{"CPU per lock handover, 10 contenders", 10, contention(10)},
+	{"CPU per lock handover, 100 contenders", 100, contention(100)},
 	{"a killed holder's lock is another one's after", 1, handover},
 	{"10,000 leases renewed 50 at a time", 200, alive(10_000, client.keepAliveTogether)},
 	{"10,000 leases kept alive one by one", 200, alive(10_000, client.keepAlive)},

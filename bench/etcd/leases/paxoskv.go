@@ -53,6 +53,18 @@ func (c *paxoskv) lock(name string) error {
 	return err
 }
 
+func (c *paxoskv) lockAndUnlock(name string, held func()) error {
+	for {
+		if err := c.lock(name); err != nil {
+			return err
+		}
+		held()
+		if _, err := c.node.Exec(context.Background(), "SELECT paxos_unlock($1)", name); err != nil {
+			return err
+		}
+	}
+}
+
 func (c *paxoskv) lease(ttl time.Duration) error {
 	_, err := c.ask("SELECT paxos_lease($1::text::interval)", ttl.String())
 	return err
