@@ -349,6 +349,20 @@ sub ask
 	}
 }
 
+# With PAXOSKV_TEST_AGED, takes the cluster past what it remembers of request IDs, of events for watchers, and of its log.
+sub age_if_asked
+{
+	my ($self) = @_;
+	return unless $ENV{PAXOSKV_TEST_AGED};
+	$self->query($_, "ALTER SYSTEM SET paxoskv.log_retention = '16MB'"), $self->node($_)->reload for $self->ids;
+	my $puts = "SELECT count(paxos_put('k', repeat('x', 1000), 'aging', gen_random_uuid()::text)) FROM generate_series(1, 500)";
+	$self->at_once(($puts) x 54) for 1 .. 4;
+	$self->query(1, "SELECT paxos_clear('aging')");
+	$self->wait_for('the cluster to forget its beginning',
+		sub { $self->query(1, 'SELECT newest_dropped > 0 AND first_slot > 1 FROM paxoskv.state, paxos_status()') eq 't' });
+	return;
+}
+
 # Runs a statement of each client at once, client i through one node; the answers, in the order of clients.  What was refused
 # for the moment is sent again.
 sub at_once

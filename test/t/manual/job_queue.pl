@@ -9,6 +9,7 @@ use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'Python or Go, or its driver, is missing: test/drivers/make-retry';
+$cluster->age_if_asked;
 my $begun = $cluster->query(1, 'SELECT paxos_sync()');
 my ($eve, $fay, $gus, $hal) = map { $recipes->start(@$_) }
   [ 'python', 'worker', 1, 'eve' ], [ 'go', 'worker', 2, 'fay' ], [ 'python', 'worker', 3, 'gus' ], [ 'go', 'worker', 1, 'hal' ];

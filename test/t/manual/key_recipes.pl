@@ -15,6 +15,7 @@ my @definitions = $sql =~ /^(CREATE (?:TABLE .*?\);|FUNCTION .*?^(?:END )?\$\$;|
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 my @ids = $cluster->ids;
 $cluster->wait_until_formed;
+$cluster->age_if_asked;
 for my $id (@ids) { $cluster->query($id, $_) for @definitions; }
 is($cluster->query(1, "SELECT count(*) FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND prolang <> 13 AND probin IS NULL AND proname NOT LIKE 'paxos\\_%'"),
 	scalar(() = $recipes =~ /^    CREATE FUNCTION/mg), 'each function of the page is created');

@@ -10,6 +10,7 @@ use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'Python or Go, or its driver, is missing: test/drivers/make-retry';
+$cluster->age_if_asked;
 my $begun = $cluster->query(1, 'SELECT paxos_sync()');
 my @candidates = map { $recipes->start(@$_) }
   [ 'python', 'leader', 1, 'ann' ], [ 'go', 'leader', 2, 'bob' ], [ 'python', 'leader', 3, 'cat' ], [ 'go', 'leader', 1, 'dan' ];

@@ -9,6 +9,7 @@ use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 $cluster->wait_until_formed;
+$cluster->age_if_asked;
 
 # The code blocks of one section of a page under docs/using/.
 sub examples

@@ -12,6 +12,7 @@ use Time::HiRes qw(time sleep);
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'Python or Go, or its driver, is missing: test/drivers/make-retry';
+$cluster->age_if_asked;
 
 # ---------------------------------------------------------------- a registry
 
