@@ -128,9 +128,11 @@ TextArgument sql_request_id_argument(FunctionCallInfo fcinfo, int position)
 double sql_interval_ms(Datum interval)
 {
 	const Interval *parts = DatumGetIntervalP(interval);
+	int years = parts->month / MONTHS_PER_YEAR;
+	/* This agrees with extract(epoch FROM ...).  Twelve months of 30 days would end a year five days early. */
+	double days = years * DAYS_PER_YEAR + parts->month % MONTHS_PER_YEAR * DAYS_PER_MONTH + parts->day;
 
-	return ceil((double) parts->time / 1000) +
-		   (parts->day + (double) parts->month * DAYS_PER_MONTH) * (SECS_PER_DAY * 1000.0);
+	return ceil((double) parts->time / 1000) + days * (SECS_PER_DAY * 1000.0);
 }
 
 uint64 sql_checked_ttl(double ms)

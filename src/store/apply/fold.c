@@ -254,6 +254,9 @@ static void set_state(ApplyRow *row, const struct key_state *state)
 	row->revision = state->revision;
 	row->create_revision = state->create_revision;
 	row->written_at_us = state->written_at_us;
+	/* K12: a command can set two TTLs, which count from the same revision. */
+	if (row->expiry.ttl_ms != state->expiry.ttl_ms)
+		row->stored_since = 0;
 	row->expiry = state->expiry;
 }
 

@@ -22,6 +22,20 @@ sub gone_at
 	return time;
 }
 
+# The range delete makes apply store the first version.  No other key may be due on that page, so this case comes first.
+subtest 'a long TTL, and a command that shortens the one which it has set' => sub {
+	$cluster->query(1, "SELECT paxos_put('idle', 'x', ttl => '1 year')");
+	is($cluster->query(1, "SELECT ceil(extract(epoch FROM paxos_ttl('idle')) / 86400)"), 366, 'a year is not cut short');
+	# The leader reads all pages again after its first tick.
+	$cluster->wait_for('the second tick', sub { $cluster->query(1, "SELECT paxos_get('clock', 'paxoskv:leases')::bigint > 0") eq 't' });
+	my $begun = time;
+	$cluster->query(1, <<'SQL');
+SELECT paxos_txn('[]', '[{"op": "put", "key": "twice", "value": 1, "ttl": 3600}, {"op": "delete_prefix", "prefix": "none/"},
+	{"op": "put", "key": "twice", "value": 2, "ttl": 1}]', '[]')
+SQL
+	cmp_ok(gone_at($cluster, 1, 'twice') - $begun, '>=', 1, 'the later TTL counts');
+};
+
 subtest 'expiry' => sub {
 	my $begun = time;
 	my $seen = $cluster->query(1, <<'SQL');
