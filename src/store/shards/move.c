@@ -6,6 +6,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/bytes.h"
+#include "store/catalog/history_rows.h"
 #include "store/shards/directory.h"
 #include "store/shards/rules/moves.h"
 #include "store/shards/worker.h"
@@ -308,7 +309,7 @@ static struct operation raise_above(const ShardExport *export)
 /* Returns the operations of one of the source's commands, with room for a takeover's. */
 static struct operation *decode_imports(struct shard_text entry, uint32 *n)
 {
-	const uint32 room = 3 + ADVANCE_OPERATIONS;
+	const uint32 room = 4 + ADVANCE_OPERATIONS;
 	Command command = {0};
 	struct operation *operations =
 		entry.length > 0 ? shard_decode_command(entry, room, &command) : palloc(room * sizeof(*operations));
@@ -317,11 +318,71 @@ static struct operation *decode_imports(struct shard_text entry, uint32 *n)
 	return operations;
 }
 
+/* The histories of this shard's policy, before an export. */
+typedef struct Histories
+{
+	uint64 policy_revision;
+	List *
+		without_floor; /* of the KeptHistories that have keys in the range, and whose floor the source has not sent */
+} Histories;
+
+static Histories read_histories(const struct shard_span *span)
+{
+	Relation table = shard_begin_snapshot();
+	Histories histories = {shard_row_read(POLICY_VERSION_KEY, GetActiveSnapshot()).revision, NIL};
+	ListCell *cell;
+
+	foreach (cell, history_kept(shard_text_copy(span->partition), GetActiveSnapshot(), CurrentMemoryContext))
+	{
+		KeyRange keys = shard_key_range(span);
+
+		if (history_narrow(lfirst(cell), &keys))
+			histories.without_floor = lappend(histories.without_floor, lfirst(cell));
+	}
+	shard_end_snapshot(table);
+	return histories;
+}
+
+static void note_floor(Histories *histories, const struct operation *import)
+{
+	ListCell *cell;
+
+	foreach (cell, histories->without_floor)
+	{
+		KeyRange floor = history_floor_range(lfirst(cell));
+
+		if (history_is_floor(import) &&
+			compare_bytes(floor.start, floor.start_length, import->key, import->key_length) == 0)
+			histories->without_floor = foreach_delete_current(histories->without_floor, cell);
+	}
+}
+
+/* K13: the source has recorded nothing for a history that it does not know yet, so that one begins with the range as it was exported. */
+static bool import_missing_floors(Side *here, const Histories *histories, uint64 revision)
+{
+	struct operation *operations =
+		palloc((list_length(histories->without_floor) + ADVANCE_OPERATIONS) * sizeof(*operations));
+	uint8 operand[SHARD_IMPORT_BYTES] = {0};
+	ListCell *cell;
+	uint32 n = 0;
+
+	put_u64(operand, revision);
+	put_u64(operand + 8, revision);
+	foreach (cell, histories->without_floor)
+	{
+		operations[n] = history_operation(OPERATION_IMPORT, history_floor_range(lfirst(cell)).start,
+										  psprintf(UINT64_FORMAT, revision));
+		operations[n].operand = (const char *) operand;
+		operations[n++].operand_length = sizeof(operand);
+	}
+	return n == 0 || advance(here, &here->move, operations, n).verdict == SHARD_DONE;
+}
+
 /*
  * A takeover also rewrites the generation.  Otherwise the decision of a coordinator that was suspended while this shard was removed
  * and added again could commit what the other shards have aborted.
  */
-static bool import(Side *here, ShardExport *export, bool takes_over)
+static bool import(Side *here, ShardExport *export, Histories *histories, bool takes_over)
 {
 	struct operation *operations;
 	ListCell *cell;
@@ -330,13 +391,18 @@ static bool import(Side *here, ShardExport *export, bool takes_over)
 	foreach (cell, export->commands)
 	{
 		operations = decode_imports(*(struct shard_text *) lfirst(cell), &n);
+		for (uint32 i = 0; i < n; i++)
+			note_floor(histories, &operations[i]);
 		if (advance(here, &here->move, operations, n).verdict != SHARD_DONE)
 			return false;
 	}
 	operations = decode_imports(export->page, &n);
 	if (takes_over)
 	{
+		if (!import_missing_floors(here, histories, export->move.through))
+			return false;
 		export->move.state = MOVE_TAKEN_OVER;
+		operations[n++] = shard_row_require(POLICY_VERSION_KEY, histories->policy_revision);
 		operations[n++] = raise_above(export);
 		operations[n++] = assign(here, &here->move.span, here->shard->name, export->move.through + 1);
 		operations[n++] = shard_row_put(SHARD_GENERATION, shard_text_of(""));
@@ -363,6 +429,7 @@ bool shard_move_is_stuck(void)
 /* Exports and imports once.  Returns whether the range should be released now. */
 static bool copy_once(Move *move)
 {
+	Histories histories = read_histories(&move->plan->span);
 	ShardExport export = shard_export(move->source, &move->here.move);
 	bool has_everything = export.move.is_complete && export.has_all_ids;
 	bool takes_over = has_everything && export.source_state == MOVE_RELEASED;
@@ -377,7 +444,7 @@ static bool copy_once(Move *move)
 	else
 	{
 		injection_point("exported");
-		if (!import(&move->here, &export, takes_over))
+		if (!import(&move->here, &export, &histories, takes_over))
 			return false;
 		injection_point(takes_over ? "taken_over" : "imported");
 		return has_everything && !takes_over &&

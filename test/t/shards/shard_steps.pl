@@ -79,6 +79,21 @@ subtest 'a watch that arrives before apply has published the revision of a takeo
 	$home->answers_of($mover);
 };
 
+subtest 'a history that begins between the last export and the takeover' => sub {
+	my $behind = on('b', 'SELECT paxos_sync()') + 100 - on('a', 'SELECT paxos_sync()');
+	my $seen = on('a', "SELECT max(paxos_put('gone', 'v', 'recent')) FROM generate_series(1, greatest($behind, 1))");
+	on('a', "SELECT paxos_delete('gone', 'recent')");
+	my ($mover, $id) = move_until('released', 'recent');
+	$store->suspend_at('b', 'exported', $id);
+	$store->wait_until_suspended('b');
+	on('a', "SELECT paxos_keep_history('', '1 day', 'recent')");
+	suspend_worker('');
+	$home->answers_of($mover);
+	is($store->try('b', "SELECT paxos_as_of($seen, 'gone', partition => 'recent')")->{state}, '72000', 'it does not reach back before its beginning');
+	my $written = on('b', "SELECT paxos_put('k', 'old', 'recent')");
+	is(on('b', "SELECT FROM paxos_delete('k', 'recent'); SELECT value FROM paxos_as_of($written, 'k', partition => 'recent')"), 'old', '... and has the later changes');
+};
+
 subtest 'the takeover of a deposed leader, after the range has come and gone' => sub {
 	on('a', "SELECT paxos_put('k', 'old', 'returning')");
 	my ($mover, $deposed, $pid) = move_until('released', 'returning');
