@@ -479,8 +479,13 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 		if (!is_purge && row->event_slot == fold_revision(fold, entry))
 			add_delete_event(fold, row, row->event_slot);
 		else if (!is_purge && is_watched(row))
+		{
+			/* The command may go on to create the key and delete it again. */
+			row->visible =
+				(struct VisibleRow){true, scan.place, scan.value_length, NULL, row->create_revision};
 			events_add(WATCH_DELETE, row, fold_revision(fold, entry),
 					   events_need_values() ? kv_scan_value(&scan) : "", scan.value_length);
+		}
 		row->stored = row->exists = row->counted = false;
 		fold->state->hash = state_hash_subtract(fold->state->hash, kv_hash_of(scan.columns[KV_HASH - 1]));
 		deleted_note_progress(++deleted.keys);

@@ -60,7 +60,8 @@ subtest 'a write that is larger than the ring' => sub {
 
 subtest 'several operations on one key' => sub {
 	my %json = (put => '"op": "put", "value": "hidden"', delete => '"op": "delete"', delete_prefix => '"op": "delete_prefix"');
-	for my $operations ('put delete', 'delete put delete', 'put put delete', 'put delete_prefix')
+	for my $operations ('put delete', 'delete put delete', 'put put delete', 'put delete_prefix', 'delete_prefix put delete',
+		'delete_prefix put delete_prefix')
 	{
 		my $after = $cluster->put(1, 'twice/old', 'visible');
 		my $list = join ',', map {
