@@ -286,6 +286,7 @@ static pg_noinline uint64 give_answer(Watch *watch, int64 after)
 {
 	static const WatchHost host = {give_row, forget_rows, list_keys, wait_for_change, recall_changes};
 	static WatchCursor cursor;
+	const EState *query = watch->result->econtext->ecxt_estate;
 	WatchAnswer answer = {.host = &host,
 						  .context = watch,
 						  .cursor = &cursor,
@@ -297,7 +298,8 @@ static pg_noinline uint64 give_answer(Watch *watch, int64 after)
 						  .max_rows = ANSWER_ROWS,
 						  .since = watch->since};
 
-	watch_wait_begin(&watch->wait, watch->partition, watch->prefix, watch->result->econtext);
+	watch_wait_begin(&watch->wait, watch->partition, watch->prefix,
+					 query != NULL ? query->es_plannedstmt : NULL);
 	PG_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
 	{
 		watch_answer(&answer, after);

@@ -48,14 +48,14 @@ static bool calls_other_functions(const PlannedStmt *plan)
 	return n > 1;
 }
 
-/* A function in another language could read tables after it has called ours. */
-static bool is_void_c_function(const Expr *expression)
+/* A function in another language could read tables after it has called ours, as could the output function of another type. */
+static bool is_plain_c_function(const Expr *expression)
 {
 	const FuncExpr *call = (const FuncExpr *) expression;
 	HeapTuple function;
 	bool is_c;
 
-	if (!IsA(expression, FuncExpr) || call->funcresulttype != VOIDOID ||
+	if (!IsA(expression, FuncExpr) || (call->funcresulttype != VOIDOID && call->funcresulttype != INT8OID) ||
 		!HeapTupleIsValid(function = SearchSysCache1(PROCOID, ObjectIdGetDatum(call->funcid))))
 		return false;
 	is_c = ((Form_pg_proc) GETSTRUCT(function))->prolang == ClanguageId;
@@ -72,7 +72,7 @@ static bool only_calls(const PlannedStmt *plan)
 		return false;
 	if (IsA(scan, Result))
 		return scan->lefttree == NULL && list_length(scan->targetlist) == 1 &&
-			   is_void_c_function(linitial_node(TargetEntry, scan->targetlist)->expr);
+			   is_plain_c_function(linitial_node(TargetEntry, scan->targetlist)->expr);
 	return IsA(scan, FunctionScan) && !contain_mutable_functions((Node *) scan->targetlist);
 }
 
@@ -116,11 +116,9 @@ void client_sleep_without_snapshot(long ms)
 
 /* ---------------------------------------------------------------- waiting */
 
-void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument prefix,
-					  const ExprContext *context)
+void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument prefix, const PlannedStmt *plan)
 {
-	wait->hidden =
-		context != NULL && context->ecxt_estate != NULL && can_hide(context->ecxt_estate->es_plannedstmt);
+	wait->hidden = can_hide(plan);
 	wait->ended = false;
 	wait->quiet = (WatchCursor){0};
 	watcher_register(partition.data, partition.length, prefix.data, prefix.length);

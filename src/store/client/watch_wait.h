@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "nodes/execnodes.h"
+#include "nodes/plannodes.h"
 
 #include "store/client/client.h"
 #include "store/shared/watch.h"
@@ -18,9 +18,9 @@ typedef struct WatchWait
 	bool ended;
 } WatchWait;
 
-/* From here on nothing is missed.  A process has only one wait at a time. */
+/* From here on nothing is missed.  A process has only one wait at a time.  The plan is that of the calling statement, or NULL. */
 extern void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument prefix,
-							 const ExprContext *context);
+							 const PlannedStmt *plan);
 /* Until something has changed that may be wanted; false: the deadline has come (clock_ms()). */
 extern bool watch_wait(WatchWait *wait, uint64 deadline);
 extern void watch_wait_end(WatchWait *wait);

@@ -3,7 +3,6 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "tcop/pquery.h"
@@ -30,30 +29,13 @@ void lease_nap(uint64 ms)
 	CHECK_FOR_INTERRUPTS();
 }
 
-/*
- * H6: returns the running statement if it is SELECT f(), so that the watch can decide whether its snapshot is needed.  The watch accepts
- * only a function without a result.  A token needs no snapshot either, so it is left out of this copy.
- */
-static const ExprContext *waiting_statement(void)
+/* H6: returns the plan of the running statement if that is SELECT f().  A function in FROM may be one that has called ours. */
+static const PlannedStmt *waiting_statement(void)
 {
-	ExprContext *context;
-	PlannedStmt *plan;
-	FuncExpr *call;
-
-	if (ActivePortal == NULL || ActivePortal->queryDesc == NULL || caller_is_remote())
+	if (ActivePortal == NULL || ActivePortal->queryDesc == NULL || caller_is_remote() ||
+		!IsA(ActivePortal->queryDesc->plannedstmt->planTree, Result))
 		return NULL;
-	plan = ActivePortal->queryDesc->plannedstmt;
-	if (!IsA(plan->planTree, Result) || list_length(plan->planTree->targetlist) != 1)
-		return NULL;
-	plan = copyObjectImpl(plan);
-	call = (FuncExpr *) linitial_node(TargetEntry, plan->planTree->targetlist)->expr;
-	if (!IsA(call, FuncExpr) || call->funcresulttype != INT8OID)
-		return NULL;
-	call->funcresulttype = VOIDOID;
-	context = makeNode(ExprContext);
-	context->ecxt_estate = makeNode(EState);
-	context->ecxt_estate->es_plannedstmt = plan;
-	return context;
+	return ActivePortal->queryDesc->plannedstmt;
 }
 
 void lease_wait_begin(LeaseWait *wait, const char *prefix)
