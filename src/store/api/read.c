@@ -118,6 +118,17 @@ static bool read_own_write(KeyRead *read, const OwnWrite *write)
 	return true;
 }
 
+/* R7: a get may follow a lock in its query, so its first call never uses a read index that another get has obtained. */
+static MemoryContext enter_call_site(FmgrInfo *function)
+{
+	if (function == NULL)
+		return NULL;
+	if (function->fn_extra == NULL && query_run != NULL)
+		query_run->read_index = 0;
+	function->fn_extra = function;
+	return function->fn_mcxt;
+}
+
 /* Waits for what the level must see, and reads the row in the shard that owns it.  Returns false if there is no such key. */
 static bool read_key(FunctionCallInfo fcinfo, KeyRead *read, ReadLevel level)
 {
@@ -134,8 +145,7 @@ static bool read_key(FunctionCallInfo fcinfo, KeyRead *read, ReadLevel level)
 	{
 		Relation table;
 
-		client_wait_for_key(level, read->partition, read->key,
-							fcinfo->flinfo != NULL ? fcinfo->flinfo->fn_mcxt : NULL);
+		client_wait_for_key(level, read->partition, read->key, enter_call_site(fcinfo->flinfo));
 		table = store_open_table("kv");
 		if ((is_here = shard_push_snapshot(&wanted)))
 		{

@@ -37,18 +37,22 @@ subtest 'the gets of a query' => sub {
 	my @others = grep { $_ != $follower } $cluster->ids;
 	my ($session, $gate) = map { $cluster->patient_client($follower) } 1, 2;
 	$cluster->query($follower, "CREATE FUNCTION wrapped(key text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN paxos_get(key); END'");
-	for ([ paxos_get => '00000' ], [ wrapped => '53000' ])
+	my $rows = "SELECT count(*) FROM generate_series(1, 2) AS i WHERE %s('a' || pg_advisory_xact_lock(i)::text) = '1'";
+	for (
+		[ sprintf($rows, 'paxos_get'), '00000', 'the rows share a round trip' ],
+		[ sprintf($rows, 'wrapped'), '53000', 'a function asks for each row' ],
+		[ "SELECT paxos_get('a'), pg_advisory_xact_lock(2), paxos_get('a')", '53000', 'another get asks again' ])
 	{
-		my ($function, $expected) = @$_;
+		my ($query, $expected, $name) = @$_;
 		$cluster->query($follower, 'SELECT paxos_sync()');
 		$gate->ask('SELECT pg_advisory_lock(2)');
-		$session->send("SELECT count(*) FROM generate_series(1, 2) AS i WHERE $function('a' || pg_advisory_xact_lock(i)::text) = '1'");
-		$cluster->wait_for('the second row', sub { $cluster->query($follower, "SELECT count(*) FROM pg_locks WHERE NOT granted AND objid = 2") == 1 });
+		$session->send($query);
+		$cluster->wait_for('the second get', sub { $cluster->query($follower, "SELECT count(*) FROM pg_locks WHERE NOT granted AND objid = 2") == 1 });
 		$cluster->pause($_) for @others;
 		$gate->ask('SELECT pg_advisory_unlock(2)');
 		my $result = $session->await;
 		$cluster->resume($_) for @others;
-		is($result->{state}, $expected, $function eq 'wrapped' ? 'a function asks for each row' : 'they share a round trip');
+		is($result->{state}, $expected, $name);
 	}
 };
 $cluster->stop($_) for $cluster->ids;
