@@ -188,6 +188,8 @@ is_one_state(verify(3), 'afterwards');
 
 # ---------------------------------------------------------------- a hash that differs shows without being asked for
 
+# Node 1 warns too if it hears of node 3's hash before node 2 has confirmed its own.
+$cluster->expect(1, 'difference');
 behind_its_back(3, q{DELETE FROM paxoskv.kv WHERE key = 'k9'},
 	q{UPDATE paxoskv.state SET row_count = row_count - 1, state_hash = decode(md5('nothing'), 'hex')});
 $cluster->wait_for('that node 3 stops', sub { log_lines(3, $stopped) == 2 });
@@ -198,7 +200,6 @@ is($cluster->get(2, 'still'), 'here', 'the others go on');
 is(all_of(verify(1), 'agrees'), 't t f', 'and agree');
 
 # Node 2's rows were changed: what it applied before that vouches for node 1 all the same, also once it has forgotten it.
-$cluster->expect(1, 'difference');
 behind_its_back(2, q{UPDATE paxoskv.kv SET value = 'forged' WHERE key = 'k7'});
 $cluster->wait_for('node 2 to answer', sub { all_of(verify(1), 'agrees') eq 't f f' });
 $cluster->wait_for('that node 2 stops', sub { log_lines(2, $stopped) == 4 });
