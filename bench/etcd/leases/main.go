@@ -163,7 +163,7 @@ func idle(watchers int) func(s *system) string {
 // watchedPuts measures the servers' CPU time per put of a key with 300 watchers, or with as many that watch other long prefixes.
 func watchedPuts(areConcerned bool) func(s *system) string {
 	return func(s *system) string {
-		const watchers, puts, stem = 300, 500, "tenants/0123456789abcdef0123456789abcdef/services/0123456789abcdef0123456789abcdef/"
+		const watchers, puts, stem = 300, 300, "tenants/0123456789abcdef0123456789abcdef/services/0123456789abcdef0123456789abcdef/"
 		var wait sync.WaitGroup
 		wait.Add(watchers)
 		for i := range watchers {
@@ -174,15 +174,20 @@ func watchedPuts(areConcerned bool) func(s *system) string {
 			go func() { check(c.watch(prefix, wait.Done, func(string) { wait.Done() })) }()
 		}
 		wait.Wait()
-		time.Sleep(time.Second)
 		writer := s.client(0)
-		used := processorTime(s.pids)
-		for range puts {
+		put := func() {
 			if areConcerned {
 				wait.Add(watchers)
 			}
 			check(writer.put(stem+"written/key", "value"))
 			wait.Wait()
+		}
+		// The first put also ends the sessions that an earlier measurement has left waiting.
+		put()
+		time.Sleep(3 * time.Second)
+		used := processorTime(s.pids)
+		for range puts {
+			put()
 		}
 		return figure(((processorTime(s.pids) - used) / puts).Microseconds(), "us CPU")
 	}
