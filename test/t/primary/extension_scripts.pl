@@ -13,6 +13,7 @@ $cluster->as_app(<<'SQL');
 CREATE FUNCTION needs_session() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ASSERT current_setting('application_name') ~ '[.]pl'; RETURN new; END $$;
 CREATE TRIGGER needs_session BEFORE INSERT ON shared FOR EACH ROW EXECUTE FUNCTION needs_session();
 SQL
+$cluster->query($primary, 'CREATE SCHEMA side; CREATE TYPE mood AS ENUM ()');
 $cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; CREATE TABLE own.notes (n int); CREATE ROLE resident');
 
 my %changing_replicated = (
@@ -24,6 +25,8 @@ my %changing_replicated = (
 	grant => 'GRANT SELECT ON public.shared TO PUBLIC',
 	identity => 'ALTER TABLE public.shared REPLICA IDENTITY FULL',
 	member => 'GRANT pg_read_all_data TO app',
+	others => 'GRANT UPDATE (id) ON public.shared TO PUBLIC; GRANT USAGE ON public.shared_id_seq TO PUBLIC;'
+	  . 'REVOKE EXECUTE ON FUNCTION public.needs_session FROM PUBLIC; REVOKE USAGE ON TYPE public.mood FROM PUBLIC; GRANT USAGE ON SCHEMA side TO PUBLIC',
 	refresh => 'REFRESH MATERIALIZED VIEW public.moment',
 	security => 'ALTER TABLE public.shared ENABLE ROW LEVEL SECURITY',
 	setting => 'ALTER ROLE app SET work_mem = 64',
@@ -146,10 +149,15 @@ is($cluster->query($secondary, "SELECT has_sequence_privilege('app', 'queue_id_s
 
 # pg_dump omits a privilege that an extension's script has granted, so the comparison would not see it on the original.
 my $restored = PaxosKV::Primary->restored([ $cluster->back_up ], skips => qr/queue_id_seq/);
-$cluster->query($primary, "SET paxoskv.new_objects = local; DELETE FROM pg_init_privs WHERE objoid = 'shared'::regclass; RESET paxoskv.new_objects");
+$cluster->query($primary, "SET paxoskv.new_objects = local; DELETE FROM pg_init_privs "
+	  . "WHERE pg_describe_object(classoid, objoid, 0) ~ ' (shared|needs_session|mood|side)'; RESET paxoskv.new_objects");
 is(PaxosKV::Primary::first_difference($restored->contents(1), $cluster->contents($primary)), '', 'a restored backup is the same');
 is($restored->query(1, $state), 'f|f|1|2', "... and has the script's data");
 is($restored->query(1, "SELECT has_table_privilege('public', 'shared', 'SELECT')"), 't', '... and what a script has granted on another table');
+is($restored->query(1, "SELECT has_column_privilege('public', 'shared', 'id', 'UPDATE'), has_sequence_privilege('public', 'shared_id_seq', 'USAGE'), "
+	  . "has_function_privilege('public', 'needs_session()', 'EXECUTE'), has_type_privilege('public', 'mood', 'USAGE'), "
+	  . "has_schema_privilege('public', 'side', 'USAGE')"),
+	't|t|f|f|t', '... or on a column, sequence or schema, and what it has revoked');
 
 # Without the user's trigger, the update's DELETE would cascade to a table that is not sent again.
 $cluster->query($primary, <<'SQL');

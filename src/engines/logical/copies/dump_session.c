@@ -9,6 +9,8 @@
 
 #include <sys/socket.h>
 
+#include "access/transam.h"
+#include "catalog/pg_collation.h"
 #include "commands/prepare.h"
 #include "executor/spi.h"
 #include "libpq/pqformat.h"
@@ -16,6 +18,7 @@
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "tcop/utility.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -175,30 +178,50 @@ static bool is_ignored(const Node *statement)
 		   (IsA(statement, VariableSetStmt) && ((const VariableSetStmt *) statement)->kind == VAR_SET_MULTI);
 }
 
-static void run_select(DumpSession *session)
+/*
+ * M48: PostgreSQL records what an extension's script grants or revokes as an object's initial privileges, even if the object is no member,
+ * and keeps the record when the extension is dropped.  pg_dump would omit those privileges, so it is not shown such records.
+ */
+static const char *hide_false_initial_privileges(const char *query)
+{
+	const char *pattern =
+		"(?<= JOIN )(pg_catalog[.])?pg_init_privs pip(?= ON )|(?<=initprivs FROM )pg_init_privs$";
+	const char *shown = psprintf("(SELECT * FROM pg_init_privs WHERE objoid < %d OR (classoid, objoid) IN "
+								 "(SELECT classid, objid FROM pg_depend WHERE deptype = 'e')) AS pip",
+								 FirstNormalObjectId);
+
+	if (strstr(query, "pg_init_privs") == NULL)
+		return query;
+	return TextDatumGetCString(
+		DirectFunctionCall3Coll(textregexreplace_noopt, C_COLLATION_OID, CStringGetTextDatum(query),
+								CStringGetTextDatum(pattern), CStringGetTextDatum(shown)));
+}
+
+static void run_select(DumpSession *session, const char *query)
 {
 	const SPIExecuteOptions options = {.read_only = true, .dest = &session->receiver};
 
 	SPI_connect();
-	if (SPI_execute_extended(session->input.data, &options) < 0)
-		elog(ERROR, "could not run \"%s\"", session->input.data);
+	if (SPI_execute_extended(query, &options) < 0)
+		elog(ERROR, "could not run \"%s\"", query);
 	SPI_finish();
 }
 
 static void run_query(void *argument)
 {
 	DumpSession *session = argument;
-	List *parsed = pg_parse_query(session->input.data);
+	const char *query = hide_false_initial_privileges(session->input.data);
+	List *parsed = pg_parse_query(query);
 	Node *statement = list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : NULL;
 	PlannedStmt plan = {.type = T_PlannedStmt, .commandType = CMD_UTILITY, .utilityStmt = statement};
 
 	if (statement == NULL)
-		elog(ERROR, "unexpected query from pg_dump: %s", session->input.data);
+		elog(ERROR, "unexpected query from pg_dump: %s", query);
 	if (IsA(statement, SelectStmt))
-		run_select(session);
+		run_select(session, query);
 	else if (!is_ignored(statement))
-		standard_ProcessUtility(&plan, session->input.data, false, PROCESS_UTILITY_QUERY, NULL, NULL,
-								&session->receiver, NULL);
+		standard_ProcessUtility(&plan, query, false, PROCESS_UTILITY_QUERY, NULL, NULL, &session->receiver,
+								NULL);
 	MemoryContextSwitchTo(session->memory);
 	if (IsA(statement, PrepareStmt))
 		session->prepared = lappend(session->prepared, pstrdup(((PrepareStmt *) statement)->name));

@@ -542,16 +542,6 @@ static void complete_function(Script *script, const CreateFunctionStmt *create, 
 	"JOIN pg_type AS b ON b.oid = d.typbasetype WHERE b.typtype = 'd' AND d.typdefault IS NULL "             \
 	"AND " IS_REPLICATED("d.typnamespace") " ORDER BY 1"
 
-/* A dump omits what an extension's script has granted, even on a table that is no member, and even after the extension is gone. */
-#define GRANTED_BY_SCRIPTS                                                                                   \
-	"SELECT format('GRANT %s ON TABLE %s TO %s%s', privilege_type, c.oid::regclass, "                        \
-	"coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'), CASE WHEN is_grantable THEN ' WITH GRANT "       \
-	"OPTION' END) "                                                                                          \
-	"FROM pg_init_privs JOIN pg_class AS c ON (classoid, objoid, objsubid) = (c.tableoid, c.oid, 0), "       \
-	"aclexplode(relacl) WHERE privtype = 'e' AND grantee <> relowner AND relkind <> 'S' AND NOT EXISTS ("    \
-	"SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e')) "                     \
-	"AND " IS_REPLICATED("relnamespace") " ORDER BY 1"
-
 /* It also gives an identity column's sequence the type of the column, which it need not have after CREATE TABLE ... LIKE. */
 #define IDENTITY_TYPES                                                                                       \
 	"SELECT format('ALTER SEQUENCE %s AS %s MINVALUE %s MAXVALUE %s', seqrelid::regclass, "                  \
@@ -696,7 +686,6 @@ static void add_epilogue(Script *script)
 	add_optional(script, VALID_CHILDREN);
 	add_optional(script, IDENTITY_TYPES);
 	add_optional(script, DOMAINS_WITHOUT_DEFAULT);
-	add_optional(script, GRANTED_BY_SCRIPTS);
 	foreach (cell, script->mutable_functions)
 		(void) add_sql(
 			script, psprintf("ALTER FUNCTION %s %s", format_procedure_qualified(lfirst_oid(cell)),
