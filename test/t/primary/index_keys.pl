@@ -68,6 +68,21 @@ SQL
 	$cluster->node($primary)->safe_psql('postgres', 'REINDEX TABLE cached; INSERT INTO cached VALUES (2)');
 	is($cluster->node($secondary)->safe_psql('postgres', 'SET enable_seqscan = off; SELECT count(*) FROM cached WHERE inlined(n) IN (3, 4)'),
 		2, 'replay uses the new body of a function that PostgreSQL inlines');
+
+	# A new primary analyzes the tables that have no statistics, which would clear the cache.
+	$cluster->query($secondary, 'ANALYZE cached');
+	$cluster->as_app('INSERT INTO cached VALUES (100)');
+	$cluster->query($secondary, "SELECT paxos_transfer_primary($secondary)");
+	$cluster->query($secondary, "$inlined + 10");
+	$cluster->query($primary, "SELECT paxos_transfer_primary($primary)");
+	$cluster->node($primary)->safe_psql('postgres', 'REINDEX TABLE cached');
+	is($cluster->node($secondary)->safe_psql('postgres', 'SELECT count(*) FROM cached WHERE inlined(n) IN (11, 12)'),
+		2, '... also if it was replaced while this node was the primary');
+
+	$cluster->as_app('CREATE DOMAIN small AS int CHECK (inlined(VALUE) < 200); CREATE INDEX ON cached ((n::small))');
+	$cluster->as_app("$inlined / 10");
+	$cluster->node($primary)->safe_psql('postgres', 'INSERT INTO cached VALUES (1000)');
+	is($cluster->query($secondary, 'SELECT max(n) FROM cached'), 1000, "... and in a domain's constraint");
 };
 
 subtest 'a difference in computed keys' => sub {

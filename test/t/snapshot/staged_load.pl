@@ -88,6 +88,7 @@ $cluster->expect(3, 'stall', like => qr/was interrupted/);
 $cluster->expect(3, 'snapshot');
 $cluster->kill(3);
 $cluster->as_app('CREATE TABLE large AS SELECT md5(i::text) FROM generate_series(1, 200000) AS i');
+$cluster->query(1, 'ALTER DATABASE postgres SET app.salt = 1');
 $cluster->query($_, 'SELECT paxos_sync()') for 2, 4;
 $cluster->fault(3, 'free 1000000');
 $cluster->start(3);
@@ -97,6 +98,12 @@ like($cluster->status(3, 'replay_error'), qr/until a snapshot has been loaded/, 
 $cluster->fault(3);
 $cluster->comes_to_show(3, 'SELECT count(*) FROM paxoskv.schemas', 1, 'it recovers by itself');
 $cluster->is_same_everywhere('afterwards');
+$cluster->node(1)->safe_psql('postgres', <<'SQL');
+CREATE FUNCTION salted(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN $1 + current_setting('app.salt')::int; END$$;
+CREATE INDEX ON t3 (salted(id));
+INSERT INTO t3 VALUES (0);
+SQL
+is($cluster->query(3, 'SELECT count(*) FROM t3'), 2, "... and replay has the database's settings from that snapshot");
 
 # ---------------------------------------------------------------- the last copies
 

@@ -399,10 +399,10 @@ static void note_function_changed(Datum changed, int cache_id, uint32 hash)
 }
 
 /*
- * M50: PostgreSQL caches an index's expressions with their SQL functions inlined, and keeps them when a function is replaced.  New sessions
- * on the primary use the new body, so this worker must not go on with the old one.
+ * M50: PostgreSQL caches the expressions of indexes and domains with their SQL functions inlined, and keeps them when a function is
+ * replaced.  New sessions on the primary use the new body, so this worker must not go on with the old one.
  */
-static void forget_inlined_functions(void)
+void replay_forget_inlined_functions(void)
 {
 	static bool is_registered = false;
 	static bool has_changed = true;
@@ -411,7 +411,7 @@ static void forget_inlined_functions(void)
 		CacheRegisterSyscacheCallback(PROCOID, note_function_changed, PointerGetDatum(&has_changed));
 	is_registered = true;
 	if (has_changed)
-		RelationCacheInvalidate(false);
+		InvalidateSystemCaches();
 	has_changed = false;
 }
 
@@ -452,7 +452,7 @@ void replay_ddl(const List *fields, bool is_snapshot)
 	if (step.function_settings != NULL)
 		store_function_settings(effects_function(&step.effects), step.function_settings);
 	CommandCounterIncrement();
-	forget_inlined_functions();
+	replay_forget_inlined_functions();
 	/* A restore has no other copy to turn to. */
 	error_context_stack = &callback;
 	digest_check(&step.effects, step.digest, is_snapshot ? WARNING : ERROR);

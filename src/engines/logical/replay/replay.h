@@ -61,6 +61,8 @@ extern void replay_ddl(const List *fields, bool is_snapshot);
 /* Runs a step that has ATTACHED_IF_EXISTS. */
 extern void replay_grant_if_exists(List *fields);
 extern Oid replay_ddl_role(const List *fields);
+/* Clears the cached expressions if any function has changed since the last call. */
+extern void replay_forget_inlined_functions(void);
 /* Drops the table's index of that name if it is invalid. */
 extern void replay_drop_invalid_index(Oid table, const char *name);
 extern void replay_drop_invalid_indexes(Oid table);

@@ -195,11 +195,7 @@ static void publish_position(const ReplayWorker *worker, uint64 slot)
 /* M16: users' functions may read the settings of ALTER DATABASE.  Only a new process can forget one, and it is started at once. */
 static void exit_if_settings_changed(ReplayWorker *worker)
 {
-	const char *settings = replay_default_settings();
-
-	if (worker->settings == NULL)
-		worker->settings = MemoryContextStrdup(TopMemoryContext, settings);
-	if (strcmp(settings, worker->settings) != 0)
+	if (strcmp(replay_default_settings(), worker->settings) != 0)
 		proc_exit(0);
 	worker->knows_settings = true;
 }
@@ -211,6 +207,8 @@ static void begin_transaction(ReplayWorker *worker, const char *activity)
 
 	worker_begin_transaction(activity);
 	replay_lock();
+	/* Other processes replace functions too, as when this node is the primary. */
+	replay_forget_inlined_functions();
 	primary_set_incomplete(objects_are_incomplete());
 	if (objects_are_incomplete())
 		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED), errmsg("the loading of a snapshot was interrupted")));
@@ -707,5 +705,9 @@ void paxoskv_replay_main(Datum arg)
 		return;
 	set_consent(false);
 	replicated_pin_settings_for_life();
+	/* This cannot wait for the first batch, before which a snapshot may bring other settings. */
+	worker_begin_transaction("reading the database's settings");
+	worker.settings = MemoryContextStrdup(TopMemoryContext, replay_default_settings());
+	worker_end_transaction();
 	worker_loop(try_turn, &worker);
 }
