@@ -91,11 +91,13 @@ static bool parse_decimal(const char *text, uint32_t length, struct decimal *num
 
 static int compare_decimals(const struct decimal *a, const struct decimal *b)
 {
+	int magnitude = a->exponent - b->exponent;
+
 	if (a->sign != b->sign)
 		return a->sign - b->sign;
-	if (a->exponent != b->exponent)
-		return a->sign * (a->exponent - b->exponent);
-	return a->sign * memcmp(a->digits, b->digits, sizeof(a->digits));
+	if (magnitude == 0)
+		magnitude = memcmp(a->digits, b->digits, sizeof(a->digits));
+	return a->sign * magnitude;
 }
 
 /* ---------------------------------------------------------------- conditions */
