@@ -126,7 +126,8 @@ static CallCounters *own_copy(void)
 
 void metrics_count_call(CallKind kind, CallOutcome outcome, uint64 took_us)
 {
-	count_time(&own_copy()->calls[kind][outcome], took_us);
+	/* A read on a single node can be faster than the clock's resolution. */
+	count_time(&own_copy()->calls[kind][outcome], Max(took_us, 1));
 }
 
 void metrics_count_refusal(Refusal refusal)
