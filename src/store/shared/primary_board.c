@@ -108,13 +108,16 @@ TermView primary_read_view(void)
 void primary_publish_view(const TermView *view)
 {
 	uint64 claimed = pg_atomic_read_u64(&primary_board->claimed_term);
+	uint32 last_primary_id;
 	bool is_new_term;
 
 	if (claimed != 0 && view->term > claimed)
 		primary_end_term();
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
 	is_new_term = view->term != primary_board->view.term;
+	last_primary_id = view->primary_id != 0 ? view->primary_id : primary_board->view.last_primary_id;
 	primary_board->view = *view;
+	primary_board->view.last_primary_id = last_primary_id;
 	pg_atomic_write_u64(&primary_board->term, view->term);
 	pg_atomic_write_u32(&primary_board->is_loaded, 1);
 	LWLockRelease(primary_board->lock);

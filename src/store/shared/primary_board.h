@@ -61,15 +61,16 @@
 /* The keys as this node has applied them. */
 typedef struct TermView
 {
-	uint64 term;        /* 0: primary mode is not in use, or the tables have not been read yet */
-	uint32 primary_id;  /* 0: the term is vacant */
-	uint32 successor;   /* the node that is asked to take over, or 0 */
-	uint64 request;     /* revision of this term's transfer request or unconfirmed withdrawal, or 0 */
-	uint64 alive;       /* revision of the last renewal */
-	uint64 xid_ceiling; /* the value of PRIMARY_KEY_XIDS, or 0 */
-	uint32 timeout_ms;  /* the primary's paxoskv.primary_timeout */
-	uint32 n_sessions;  /* how many sessions would follow the term to its next holder */
-	bool is_starting;   /* the primary has claimed the term, but does not serve yet */
+	uint64 term;            /* 0: primary mode is not in use, or the tables have not been read yet */
+	uint32 primary_id;      /* 0: the term is vacant */
+	uint32 successor;       /* the node that is asked to take over, or 0 */
+	uint64 request;         /* revision of this term's transfer request or unconfirmed withdrawal, or 0 */
+	uint64 alive;           /* revision of the last renewal */
+	uint64 xid_ceiling;     /* the value of PRIMARY_KEY_XIDS, or 0 */
+	uint32 timeout_ms;      /* the primary's paxoskv.primary_timeout */
+	uint32 n_sessions;      /* how many sessions would follow the term to its next holder */
+	uint32 last_primary_id; /* primary_id, or in a vacant term the last one that this server has seen */
+	bool is_starting;       /* the primary has claimed the term, but does not serve yet */
 	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
 	char successor_address[PAXOS_ADDRESS_MAX + 1];
 } TermView;

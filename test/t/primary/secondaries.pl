@@ -160,7 +160,14 @@ SQL
 	is($cluster->query($primary, 'SELECT max(id) FROM u'), 99, 'the primary is not outvoted');
 	$cluster->comes_to_show($_, "SELECT replay_error ~ 'no majority has confirmed' FROM paxos_status()", 't', "... and node $_ is not overwritten")
 	  for $secondary, $other;
+
+	# A primary gives up its term when it needs a copy, and the sender may learn that first.  A restart has the same effect.
+	$cluster->query($primary, "ALTER SYSTEM SET paxoskv.suspend_at = 'paxoskv term keeper'");
+	$cluster->stop($primary);
+	$cluster->start($primary);
+	$cluster->comes_to_show($_, 'SELECT primary_id IS NULL FROM paxos_status()', 't', "node $_ sees a vacant term") for $secondary, $other;
 	$cluster->query($primary, 'SELECT paxos_resync()');
+	set_on($primary, "paxoskv.suspend_at = ''");
 	$cluster->wait_for('the repair', sub { $cluster->try($primary, 'SELECT max(id) FROM u')->{out} eq '2' });
 	$cluster->resync($_, 'u') for $secondary, $other;
 	$cluster->is_same_everywhere('after the primary has loaded a snapshot');

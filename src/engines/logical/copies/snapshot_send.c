@@ -203,14 +203,14 @@ void primary_snapshot_lock(void)
 		CHECK_FOR_INTERRUPTS();
 }
 
-/* M24: a primary requests a snapshot only if an operator has decided against its copy. */
+/* M24: a primary requests a snapshot only if an operator has decided against its copy.  It gives up its term meanwhile. */
 static bool settles_dispute(void)
 {
 	SnapshotSide *side = &paxos_shared->snapshot.sides[SNAPSHOT_SENDING];
 
 	return pg_atomic_read_u32(&logical_board->has_diverged) == (DIVERGED_IN_COMPARISON | DIVERGED_DISPUTED) &&
 		   pg_atomic_read_u32(&side->pid) == (uint32) MyProcPid &&
-		   side->peer == primary_read_view().primary_id;
+		   side->peer == primary_read_view().last_primary_id;
 }
 
 static void check_state(void)
