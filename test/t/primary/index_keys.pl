@@ -83,6 +83,24 @@ SQL
 	$cluster->as_app("$inlined / 10");
 	$cluster->node($primary)->safe_psql('postgres', 'INSERT INTO cached VALUES (1000)');
 	is($cluster->query($secondary, 'SELECT max(n) FROM cached'), 1000, "... and in a domain's constraint");
+
+	$cluster->query($primary, <<'SQL');
+CREATE ROLE librarian;
+CREATE SCHEMA library AUTHORIZATION librarian;
+GRANT USAGE ON SCHEMA library TO app;
+CREATE FUNCTION library.helper(int) RETURNS int IMMUTABLE RETURN $1;
+SQL
+	$cluster->as_app(<<'SQL');
+SET search_path = public, library;
+CREATE FUNCTION needs_path(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT helper($1)';
+CREATE TABLE unused (n int);
+CREATE INDEX ON unused (needs_path(n));
+ALTER FUNCTION needs_path COST 1; -- makes replay inline it again
+VACUUM FULL unused;
+DROP TABLE unused;
+SQL
+	is($cluster->try($secondary, 'SELECT paxos_sync(); TABLE unused')->{state}, '42P01',
+		'replay does not rebuild the index of an empty table, whose function it may be unable to run');
 };
 
 subtest 'a difference in computed keys' => sub {

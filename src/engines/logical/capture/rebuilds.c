@@ -6,6 +6,8 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
+#include "access/tableam.h"
 #include "catalog/index.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -41,6 +43,22 @@ char *rebuilds_begin(void)
 	return MemoryContextStrdup(PortalContext != NULL ? PortalContext : CurrentMemoryContext, linitial(files));
 }
 
+/* The transaction's own snapshot may be older than the rows that the rebuild has indexed. */
+static bool has_rows(Oid id)
+{
+	Relation table = table_open(id, AccessShareLock);
+	Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
+	TupleTableSlot *row = table_slot_create(table, NULL);
+	TableScanDesc scan = table_beginscan(table, snapshot, 0, NULL);
+	bool found = table_scan_getnextslot(scan, ForwardScanDirection, row);
+
+	ExecDropSingleTupleTableSlot(row);
+	table_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	table_close(table, NoLock);
+	return found;
+}
+
 static void send_rebuild(Oid index)
 {
 	Oid table = IndexGetRelation(index, true);
@@ -54,6 +72,9 @@ static void send_rebuild(Oid index)
 	pending_index_check_ddl();
 	/* The statement may have released its locks, so the index can be gone. */
 	if ((name = get_rel_name(index)) == NULL)
+		return;
+	/* An empty table has no keys to correct, and no row with which to check that replay can run the index's functions. */
+	if (!has_rows(table))
 		return;
 	index_check_sample(table);
 	name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(index)), name);
