@@ -298,8 +298,9 @@ static pg_noinline uint64 give_answer(Watch *watch, int64 after)
 						  .max_rows = ANSWER_ROWS,
 						  .since = watch->since};
 
+	/* A transaction block may hold locks that apply needs (W24), so its wait stays short. */
 	watch_wait_begin(&watch->wait, watch->partition, watch->prefix,
-					 query != NULL ? query->es_plannedstmt : NULL);
+					 query != NULL && !IsTransactionBlock() ? query->es_plannedstmt : NULL);
 	PG_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
 	{
 		watch_answer(&answer, after);

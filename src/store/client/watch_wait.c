@@ -19,12 +19,14 @@
 #include "storage/lwlock.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
+#include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
+#include "store/catalog/caller.h"
 #include "store/client/client.h"
 #include "store/client/watch_wait.h"
 #include "store/shared/clock.h"
@@ -48,14 +50,13 @@ static bool calls_other_functions(const PlannedStmt *plan)
 	return n > 1;
 }
 
-/* A function in another language could read tables after it has called ours, as could the output function of another type. */
-static bool is_plain_c_function(const Expr *expression)
+/* A function in another language could read tables after it has called ours. */
+static bool is_c_function(const FuncExpr *call)
 {
-	const FuncExpr *call = (const FuncExpr *) expression;
 	HeapTuple function;
 	bool is_c;
 
-	if (!IsA(expression, FuncExpr) || (call->funcresulttype != VOIDOID && call->funcresulttype != INT8OID) ||
+	if (!IsA(call, FuncExpr) ||
 		!HeapTupleIsValid(function = SearchSysCache1(PROCOID, ObjectIdGetDatum(call->funcid))))
 		return false;
 	is_c = ((Form_pg_proc) GETSTRUCT(function))->prolang == ClanguageId;
@@ -63,53 +64,90 @@ static bool is_plain_c_function(const Expr *expression)
 	return is_c;
 }
 
-/* SELECT ... FROM f(...), or SELECT f(...), and nothing that could look at a table. */
-static bool only_calls(const PlannedStmt *plan)
+static bool is_call_of(const Expr *expression, Oid type)
 {
-	const Plan *scan = plan->planTree;
-
-	if (scan->qual != NIL || plan->subplans != NIL || calls_other_functions(plan))
-		return false;
-	if (IsA(scan, Result))
-		return scan->lefttree == NULL && list_length(scan->targetlist) == 1 &&
-			   is_plain_c_function(linitial_node(TargetEntry, scan->targetlist)->expr);
-	return IsA(scan, FunctionScan) && !contain_mutable_functions((Node *) scan->targetlist);
+	return IsA(expression, FuncExpr) && ((const FuncExpr *) expression)->funcresulttype == type;
 }
 
-/* Whether nothing that runs now will look at a table with the snapshot that it has. */
+/* Returns the expression if the plan is that of SELECT ... FROM f(...), of SELECT f(...), or of another shard's call. */
+static const void *sole_call(const Plan *plan)
+{
+	const List *columns = plan->targetlist;
+	const Expr *first;
+
+	if (IsA(plan, FunctionScan))
+	{
+		const List *functions = ((const FunctionScan *) plan)->functions;
+
+		return list_length(functions) == 1 && !contain_mutable_functions((Node *) columns)
+				   ? linitial_node(RangeTblFunction, functions)->funcexpr
+				   : NULL;
+	}
+	if (columns == NIL)
+		return NULL;
+	first = linitial_node(TargetEntry, columns)->expr;
+	if (IsA(plan, ProjectSet) && caller_is_remote())
+	{
+		const FuncExpr *last = (const FuncExpr *) llast_node(TargetEntry, columns)->expr;
+
+		/* A link's first call also asks for the process ID. */
+		if (list_length(columns) == 2 && IsA(last, FuncExpr) && last->funcid == F_PG_BACKEND_PID)
+			columns = list_make1(linitial(columns));
+		plan = plan->lefttree;
+	}
+	/* The output function of another type could read tables. */
+	else if (!is_call_of(first, VOIDOID) && !is_call_of(first, INT8OID))
+		return NULL;
+	return IsA(plan, Result) && plan->lefttree == NULL && list_length(columns) == 1 ? first : NULL;
+}
+
+/* Whether nothing in this transaction will look at a table with a snapshot that it has now. */
 static bool can_hide(const PlannedStmt *plan)
 {
+	const FuncExpr *call;
+
 	if (plan == NULL || plan->planTree == NULL || !statement_is_top_level(statement_nesting - 1) ||
-		!only_calls(plan))
+		plan->planTree->qual != NIL || plan->subplans != NIL || calls_other_functions(plan) ||
+		(call = sole_call(plan->planTree)) == NULL || !is_c_function(call))
+		return false;
+	/* An argument such as lo_open() can keep the statement's own snapshot for later statements. */
+	if (IsTransactionBlock() && contain_volatile_functions((Node *) call->args))
 		return false;
 	/* Any catalog lookup leaves this snapshot registered, and the next one takes a new one. */
 	InvalidateCatalogSnapshot();
-	return !IsTransactionBlock() && XactIsoLevel == XACT_READ_COMMITTED &&
-		   !TransactionIdIsValid(GetTopTransactionIdIfAny()) && ThereAreNoPriorRegisteredSnapshots();
+	/* Cursors, suspended portals, large objects and exported snapshots are all registered. */
+	return XactIsoLevel == XACT_READ_COMMITTED && !TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+		   ThereAreNoPriorRegisteredSnapshots();
 }
 
 static void set_hidden(bool hidden)
 {
+	if (hidden == ((MyProc->statusFlags & PROC_IN_VACUUM) != 0))
+		return;
+	InvalidateCatalogSnapshot();
 	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
-	if (hidden)
-		MyProc->statusFlags |= PROC_IN_VACUUM;
-	else
-		MyProc->statusFlags &= ~PROC_IN_VACUUM;
+	MyProc->statusFlags ^= PROC_IN_VACUUM;
 	ProcGlobal->statusFlags[MyProc->pgxactoff] = MyProc->statusFlags;
 	LWLockRelease(ProcArrayLock);
 }
 
+const PlannedStmt *client_running_plan(void)
+{
+	return ActivePortal != NULL && ActivePortal->queryDesc != NULL ? ActivePortal->queryDesc->plannedstmt
+																   : NULL;
+}
+
+void client_hide_snapshot(bool hides)
+{
+	set_hidden(hides && can_hide(client_running_plan()));
+}
+
 void client_sleep_without_snapshot(long ms)
 {
-	bool hides = ActivePortal != NULL && ActivePortal->queryDesc != NULL &&
-				 can_hide(ActivePortal->queryDesc->plannedstmt);
-
-	if (hides)
-		set_hidden(true);
+	client_hide_snapshot(true);
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,
 					 compat_wait_event("PaxoskvShard"));
-	if (hides)
-		set_hidden(false);
+	client_hide_snapshot(false);
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
 }
@@ -131,8 +169,7 @@ void watch_wait_end(WatchWait *wait)
 	if (wait->ended)
 		return;
 	wait->ended = true;
-	if ((MyProc->statusFlags & PROC_IN_VACUUM) != 0) /* a caught error does not end the transaction */
-		set_hidden(false);
+	set_hidden(false); /* a caught error does not end the transaction */
 	watcher_unregister();
 	if (MyBackendType == B_BACKEND)
 		pg_atomic_fetch_sub_u32(&watch_ring()->clients, 1);
@@ -166,8 +203,7 @@ static pg_noinline void sleep_until_called(WatchWait *wait, uint64 deadline)
 
 	while ((left = time_left(wait, deadline)) > 0 && !watcher_prepare_sleep())
 	{
-		if (wait->hidden && (MyProc->statusFlags & PROC_IN_VACUUM) == 0)
-			set_hidden(true);
+		set_hidden(wait->hidden);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, left,
 						 compat_wait_event("PaxoskvWatch"));
 		ResetLatch(MyLatch);
@@ -185,7 +221,6 @@ bool watch_wait(WatchWait *wait, uint64 deadline)
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(wait));
 	is_called = watcher_rearm(&wait->quiet);
-	if ((MyProc->statusFlags & PROC_IN_VACUUM) != 0)
-		set_hidden(false);
+	set_hidden(false);
 	return is_called;
 }

@@ -27,7 +27,14 @@ extern void watch_wait_end(WatchWait *wait);
 /* The same after an error; one of watch_wait() itself has done it. */
 extern void watch_wait_failed(int code, Datum wait);
 
-/* For other long waits: sleeps once, interruptibly, and does not hold back VACUUM meanwhile if the statement does nothing else. */
+/* The plan of the client's running query, or NULL. */
+extern const PlannedStmt *client_running_plan(void);
+/*
+ * For other long waits: does not hold back VACUUM if the statement does nothing else.  The caller must read no table or catalog until it
+ * has passed false, which it must also do after an error.
+ */
+extern void client_hide_snapshot(bool hides);
+/* Sleeps once in that way, interruptibly. */
 extern void client_sleep_without_snapshot(long ms);
 
 #endif /* PAXOSKV_CLIENT_WATCH_WAIT_H */

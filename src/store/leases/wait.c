@@ -5,11 +5,9 @@
 
 #include "miscadmin.h"
 #include "storage/latch.h"
-#include "tcop/pquery.h"
 
 #include "pg_compat.h"
 #include "libs/command/leases.h"
-#include "store/catalog/caller.h"
 #include "store/leases/wait.h"
 #include "store/shared/clock.h"
 #include "store/shared/watchers.h"
@@ -29,21 +27,12 @@ void lease_nap(uint64 ms)
 	CHECK_FOR_INTERRUPTS();
 }
 
-/* H6: returns the plan of the running statement if that is SELECT f().  A function in FROM may be one that has called ours. */
-static const PlannedStmt *waiting_statement(void)
-{
-	if (ActivePortal == NULL || ActivePortal->queryDesc == NULL || caller_is_remote() ||
-		!IsA(ActivePortal->queryDesc->plannedstmt->planTree, Result))
-		return NULL;
-	return ActivePortal->queryDesc->plannedstmt;
-}
-
 void lease_wait_begin(LeaseWait *wait, const char *prefix)
 {
 	wait->polls = watch_ring() == NULL;
 	if (!wait->polls)
 		watch_wait_begin(&wait->watch, partition, (TextArgument){prefix, (uint32) strlen(prefix)},
-						 waiting_statement());
+						 client_running_plan());
 }
 
 void lease_wait(LeaseWait *wait, uint64 until)

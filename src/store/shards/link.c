@@ -22,6 +22,7 @@
 #include "store/catalog/caller.h"
 #include "store/client/command.h"
 #include "store/client/request.h"
+#include "store/client/watch_wait.h"
 #include "store/shards/link.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -666,11 +667,14 @@ static void await_reply(ShardCall *call)
 	{
 		if (call->effect == EFFECT_WRITE)
 			error_context_stack = &callback;
+		client_hide_snapshot(call->may_block);
 		read_results(call, &result);
+		client_hide_snapshot(false);
 		error_context_stack = callback.previous;
 	}
 	PG_CATCH();
 	{
+		client_hide_snapshot(false);
 		PQclear(result);
 		if (call->effect != EFFECT_INTERNAL)
 			close_link(call->link);

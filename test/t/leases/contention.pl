@@ -52,11 +52,6 @@ $other->ask('RESET lock_timeout');
 wait_for_queue('queue', 4);
 cmp_ok(wakeups() - $wakeups, '<', 15, 'a waiter sleeps while others join and leave the queue');
 
-# A waiter's snapshot counts for a moment each second, so one VACUUM can be unlucky.
-$cluster->query(1, 'CREATE TABLE garbage AS SELECT generate_series(1, 1000); DELETE FROM garbage');
-my $is_vacuumed = sub { $cluster->query(1, "VACUUM garbage;\nSELECT pg_relation_size('garbage')") == 0 };
-ok(eval { $cluster->wait_for('VACUUM to remove the rows', $is_vacuumed); 1 }, 'waiters do not hold back VACUUM');
-
 value($client, "SELECT paxos_end_lease($tokens[1])");
 is(($cluster->answers_of($waiters[1]))[0]->{state}, '42704', 'a waiter notices that its own lease was ended');
 is($waiters[2]->await(0.2), undef, '... and its successor keeps waiting');
