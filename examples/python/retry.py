@@ -2,7 +2,6 @@
 
 import sys
 import time
-import uuid
 
 import psycopg
 
@@ -10,18 +9,20 @@ import psycopg
 RETRYABLE = (None, "08006", "08P01", "40003", "53000", "53100", "55000", "57P01", "57P02")
 
 
-def put(nodes: list[str], key: str, value: str, request_id: str) -> int:
-    attempt = 0
+def put(nodes: list[str], key: str, value: str) -> int:
+    attempt, request_id = 0, None
     while True:
         try:
             with psycopg.connect(nodes[attempt % len(nodes)], autocommit=True) as node:
+                request_id = request_id or node.execute("SELECT paxos_request_id()").fetchone()[0]
                 query = "SELECT paxos_put(%s, %s, request_id => %s)"
                 return node.execute(query, (key, value, request_id)).fetchone()[0]
         except psycopg.Error as error:
             attempt += 1
             if error.sqlstate not in RETRYABLE or attempt == 30:
-                raise  # An earlier attempt may have been applied: ask paxos_outcome().
+                # An earlier attempt may have been applied: ask paxos_outcome().
+                raise RuntimeError(f"request {request_id} has failed") from error
             time.sleep(0.3)
 
 
-print(put(sys.argv[3:], sys.argv[1], sys.argv[2], str(uuid.uuid4())))
+print(put(sys.argv[3:], sys.argv[1], sys.argv[2]))

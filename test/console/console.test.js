@@ -166,9 +166,10 @@ pageTest("an edit or delete loses to a faster writer, and says so", "keys", asyn
 });
 
 pageTest("a write whose answer is lost is repeated, and takes effect once", "keys", async (page) => {
-	let writes = 0;
+	const ids = [];
 	await page.route("**/api/run", async (route) => {
-		if (route.request().postDataJSON().kind !== "write" || writes++ > 0) return route.continue();
+		const { kind, params } = route.request().postDataJSON();
+		if (kind !== "write" || ids.push(params.at(-1)) > 1) return route.continue();
 		await route.fetch();
 		await route.abort();
 	});
@@ -176,7 +177,8 @@ pageTest("a write whose answer is lost is repeated, and takes effect once", "key
 	await valueField(page).fill("once");
 	await page.press("Save");
 	await page.sees("Saved contested");
-	assert.equal(writes, 2);
+	assert.deepEqual(ids, [ids[0], ids[0]]);
+	assert.match(ids[0], /^\w+\.\w+:\w+$/, "the ID is from paxos_request_id()");
 	assert.equal(await valueOf("contested"), "once");
 });
 

@@ -3,7 +3,6 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -15,13 +14,18 @@ import (
 )
 
 // put returns the revision of the write.  After an error, an earlier attempt may have been applied: ask paxos_outcome().
-func put(ctx context.Context, nodes []string, key, value, requestID string) (revision int64, err error) {
+func put(ctx context.Context, nodes []string, key, value string) (revision int64, requestID string, err error) {
 	retryable := []string{"08006", "08P01", "40003", "53000", "53100", "55000", "57P01", "57P02", "57P03"}
 	for attempt := range 30 {
 		var node *pgx.Conn
 		if node, err = pgx.Connect(ctx, nodes[attempt%len(nodes)]); err == nil {
 			put := "SELECT paxos_put($1::text, $2::text, request_id => $3)"
-			err = node.QueryRow(ctx, put, key, value, requestID).Scan(&revision)
+			if requestID == "" {
+				err = node.QueryRow(ctx, "SELECT paxos_request_id()").Scan(&requestID)
+			}
+			if err == nil {
+				err = node.QueryRow(ctx, put, key, value, requestID).Scan(&revision)
+			}
 			node.Close(ctx)
 		}
 		// An error without a SQLSTATE means that the connection failed or was lost.
@@ -35,9 +39,9 @@ func put(ctx context.Context, nodes []string, key, value, requestID string) (rev
 }
 
 func main() {
-	revision, err := put(context.Background(), os.Args[3:], os.Args[1], os.Args[2], rand.Text())
+	revision, requestID, err := put(context.Background(), os.Args[3:], os.Args[1], os.Args[2])
 	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
+		fmt.Fprintf(os.Stderr, "request %q: %v\n", requestID, err)
 		os.Exit(1)
 	}
 	fmt.Println(revision)

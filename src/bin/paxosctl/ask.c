@@ -37,6 +37,7 @@ struct attempts
 	int64_t until;   /* when no further one begins */
 	int64_t each_ms; /* NEVER: as long as there is time */
 	bool uncertain;  /* one of them may have been applied */
+	bool was_sent;   /* so its request ID must not change any more */
 	PGresult *result;
 };
 
@@ -204,6 +205,29 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 	return verdict;
 }
 
+/*
+ * Only an ID from paxos_request_id() can be settled as "not applied" on a cluster that has forgotten others (O6).  The random one stays
+ * if the server lacks that function or refuses the call.  Any verdict but ANSWERED means that the write should not be sent there.
+ */
+static enum verdict fetch_request_id(struct attempts *attempts, int64_t until, bool *interrupted)
+{
+	static const struct statement question = {.query = {.text = "SELECT @paxos_request_id()"}};
+	const struct statement *write = attempts->statement;
+	struct attempts asked = {.connection = attempts->connection, .statement = &question};
+	enum verdict verdict;
+
+	if (write->effect != EFFECT_WRITE || write->random_id == NULL || attempts->was_sent ||
+		strstr(attempts->connection->functions, " paxos_request_id ") == NULL)
+		return ANSWERED;
+	verdict = exchange(&asked, until, interrupted);
+	if (verdict == ANSWERED)
+		snprintf(write->random_id, REQUEST_ID_SIZE, "%s", PQgetvalue(asked.result, 0, 0));
+	PQclear(asked.result);
+	if (verdict == REFUSED)
+		connection_forgive(attempts->connection);
+	return *interrupted ? STOPPED : verdict == REFUSED ? ANSWERED : verdict;
+}
+
 /* Ctrl-C is told by STOPPED; what the server made of it, by attempts->uncertain. */
 static enum verdict attempt(struct attempts *attempts)
 {
@@ -231,6 +255,9 @@ static enum verdict attempt(struct attempts *attempts)
 		until = NEVER;
 	else if (attempts->each_ms != NEVER && now_ms() + attempts->each_ms < until)
 		until = now_ms() + attempts->each_ms;
+	if ((verdict = fetch_request_id(attempts, until, &interrupted)) != ANSWERED)
+		return verdict;
+	attempts->was_sent = true;
 	verdict = exchange(attempts, until, &interrupted);
 	if (interrupted && statement->keeps_interrupt)
 		raise(SIGINT);

@@ -10,6 +10,8 @@
 #include "exit_status.h"
 #include "query.h"
 
+#define REQUEST_ID_SIZE 256
+
 enum effect
 {
 	EFFECT_NONE,    /* it reads, and may be asked again */
@@ -24,9 +26,10 @@ struct statement
 	struct query query; /* "@" in its text is the schema of the functions */
 	enum effect effect;
 	const char *request_id;
-	bool own_id;          /* the user made it up, to repeat the call if need be */
-	bool is_verbatim;     /* "@" has no special meaning in its text */
-	bool no_limit;        /* it takes as long as it takes */
+	char *random_id;  /* the buffer of request_id if paxosctl has made it up; a server's ID may replace it */
+	bool own_id;      /* the user made it up, to repeat the call if need be */
+	bool is_verbatim; /* "@" has no special meaning in its text */
+	bool no_limit;    /* it takes as long as it takes */
 	bool in_transaction;  /* it cannot be sent again after an error */
 	bool repeats;         /* until Ctrl-C, which counts more than an answer */
 	bool keeps_interrupt; /* after Ctrl-C, interrupt_came() stays true, so that the caller's loop ends too */

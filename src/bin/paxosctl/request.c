@@ -55,7 +55,7 @@ bool check_number(const char *text, const char *what)
 
 const char *request_name(struct statement *statement, const struct arguments *arguments)
 {
-	static char name[33];
+	static char name[REQUEST_ID_SIZE];
 	unsigned char random[16];
 
 	statement->own_id = arguments->option[OPTION_REQUEST_ID] != NULL;
@@ -69,7 +69,7 @@ const char *request_name(struct statement *statement, const struct arguments *ar
 	}
 	for (size_t i = 0; i < sizeof random; i++)
 		snprintf(name + 2 * i, 3, "%02x", random[i]);
-	return statement->request_id = name;
+	return statement->request_id = statement->random_id = name;
 }
 
 PGresult *request(struct session *session, const struct arguments *arguments,

@@ -16,6 +16,15 @@ my $first = PaxosKV::Ctl->new($cluster, 1);
 # How many commands of the log put this key.
 sub puts_of { my ($key) = @_; return $cluster->query(2, "SELECT count(*) FROM paxos_log(max_rows => NULL) WHERE kind = 'put' AND key = '$key'"); }
 
+# Node 1 catches up first, because a node that is behind hands out no request ID.
+sub stop_apply
+{
+	my $pid = $cluster->worker_pid(1, 'apply');
+	$cluster->query(1, 'SELECT paxos_sync()');
+	CORE::kill('STOP', $pid);
+	return $pid;
+}
+
 # Whether the key's row has this revision and was written once.
 sub had_one_effect
 {
@@ -28,8 +37,7 @@ sub had_one_effect
 # ---------------------------------------------------------------- an answer that is lost
 
 # Node 1 has a put chosen and does not come to apply it: then its server is killed.
-my $apply = $cluster->worker_pid(1, 'apply');
-CORE::kill('STOP', $apply);
+my $apply = stop_apply();
 my $run = $all->start('--timeout', 60, 'put', 'cut', 'once');
 $cluster->wait_for('the put to be chosen', sub { $cluster->get(2, 'cut') eq 'once' });
 $cluster->kill(1);
@@ -42,7 +50,7 @@ $cluster->start(1);
 $cluster->wait_until_formed;
 
 # The same where no other node is named, and this one is back in time.
-CORE::kill('STOP', $cluster->worker_pid(1, 'apply'));
+stop_apply();
 $run = $first->start('--timeout', 60, 'put', 'alone', 'once');
 $cluster->wait_for('the put to be chosen', sub { $cluster->get(2, 'alone') eq 'once' });
 $cluster->kill(1);
@@ -53,7 +61,7 @@ had_one_effect('alone', $out, '... and the put had one effect');
 $cluster->wait_until_formed;
 
 # ... and where it does not come back.
-CORE::kill('STOP', $cluster->worker_pid(1, 'apply'));
+stop_apply();
 $run = $first->start('--timeout', 3, 'put', 'gone', 'once');
 $cluster->wait_for('the put to be chosen', sub { $cluster->get(2, 'gone') eq 'once' });
 $cluster->kill(1);
@@ -83,8 +91,7 @@ is($cluster->get(2, 'hangs'), '', '... and it was not');
 # ---------------------------------------------------------------- Ctrl-C
 
 # The put is chosen and waits to be applied, so only the log can tell.
-$apply = $cluster->worker_pid(1, 'apply');
-CORE::kill('STOP', $apply);
+$apply = stop_apply();
 $run = $all->start('--timeout', 60, 'put', 'stopped', 'once');
 $cluster->wait_for('the put to be chosen', sub { $cluster->get(2, 'stopped') eq 'once' });
 $run->{handle}->signal('INT');

@@ -10,7 +10,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $drivers = "$ENV{TESTDIR}/drivers";
-my @programs;
+our @programs;
 for my $name (qw(psql psycopg pgx))
 {
 	if (-x "$drivers/$name/retry")
@@ -68,6 +68,8 @@ sub was_unknown
 }
 
 check_all_answered(begin('first', @ids), 'all are up');
+like($cluster->query(1, "SELECT request_id FROM paxos_log(max_rows => NULL) WHERE key = 'first $_'"), qr/^\w+\.\w+:\w+$/,
+	"$_ has its ID from paxos_request_id()") for @programs;
 {
 	local $ENV{PGOPTIONS} = '-c client_min_messages=log -c log_statement=all';
 	check_all_answered(begin('noisy', @ids), 'the server also sends messages');
@@ -86,18 +88,24 @@ for my $state (qw(08006 08P01 53100 55000))
 }
 
 # Its first node has the put chosen and does not come to apply it: the answer is that the outcome is unknown.
+# The loops take turns, because a node that is behind hands out no request ID.
 my ($slow, $runs);
-for my $attempt (1 .. 5)
+for my $name (@programs)
 {
-	$slow = $cluster->worker_pid(1, 'apply');
-	CORE::kill('STOP', $slow);
-	$runs = begin("second $attempt", @ids);
-	check_all_answered($runs, "an answer is lost, attempt $attempt");
-	CORE::kill('CONT', $slow);
-	# again where the majority was out of reach for a moment, and a put was refused in place of that
-	last if !grep { !was_unknown($_->{key}) } values %$runs;
+	local @programs = ($name);
+	for my $attempt (1 .. 5)
+	{
+		$slow = $cluster->worker_pid(1, 'apply');
+		$cluster->query(1, 'SELECT paxos_sync()');
+		CORE::kill('STOP', $slow);
+		$runs = begin("second $attempt", @ids);
+		check_all_answered($runs, "an answer is lost, attempt $attempt");
+		CORE::kill('CONT', $slow);
+		# again where the majority was out of reach for a moment, and a put was refused in place of that
+		last if was_unknown($runs->{$name}{key});
+	}
+	is(was_unknown($runs->{$name}{key}), 1, "... which $name was told once");
 }
-is(was_unknown($_->{key}), 1, "... which $_->{name} was told once") for values %$runs;
 
 # The same in PL/pgSQL, within one statement: a block with EXCEPTION around it.
 my $block = <<'SQL';
@@ -162,6 +170,7 @@ SKIP:
 for node; do :; done
 [ "$node" != gone ] || exit 2
 case "$*" in *paxos_outcome*) echo "settled by $node"; exit 0 ;; esac
+grep -q paxos_request_id && echo 'an ID' && exit 0
 echo 'ERROR:  40003' >&2
 exit 1
 SCRIPT

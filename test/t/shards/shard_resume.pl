@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use PaxosKV::Ctl;
 use PaxosKV::Shards;
 use Test::More;
 
@@ -54,6 +55,29 @@ subtest 'outcomes without shards' => sub {
 	expire_ids('default');
 	is(give_up('a', $foreign), 'unknown', "another cluster's revision proves nothing");
 	$unsharded_id = new_id('a');
+};
+
+subtest 'paxosctl' => sub {
+	my $cluster = $store->shard('a');
+	my $ctl = PaxosKV::Ctl->new($cluster);
+	my $last_id = 'SELECT request_id FROM paxoskv.requests ORDER BY slot DESC LIMIT 1';
+
+	# This function loses the connection before the put has arrived.
+	on('a', <<'SQL');
+CREATE FUNCTION lost_put(key text, value text, partition text, request_id text) RETURNS bigint
+	LANGUAGE sql AS 'SELECT pg_terminate_backend(pg_backend_pid())::int + length(pg_sleep(60)::text)';
+ALTER FUNCTION paxos_put(text, text, text, text) RENAME TO real_put;
+ALTER FUNCTION lost_put RENAME TO paxos_put;
+SQL
+	my ($status, undef, $err) = $ctl->run('--timeout', 1, 'put', 'k', 'lost');
+	like("$status $err", qr/^2 .*nothing was changed, and will not be/s, 'a write that never arrived is settled');
+	on('a', 'DROP FUNCTION paxos_put(text, text, text, text); ALTER FUNCTION real_put RENAME TO paxos_put');
+
+	$ctl->run('put', '--request-id', 'my own', 'k', '');
+	is(on('a', $last_id), 'my own', "the user's ID is kept");
+	on('a', 'CREATE ROLE putter LOGIN; GRANT EXECUTE ON FUNCTION paxos_put(text, text, text, text) TO putter');
+	is(join('', ($ctl->run('-U', 'putter', 'put', 'k', ''))[ 0, 2 ]), 0, 'a role that may not call paxos_request_id() can write');
+	like(on('a', $last_id), qr/^[0-9a-f]{32}$/, '... with a random ID');
 };
 
 $store->add($_) for $store->names;

@@ -61,6 +61,19 @@ function readFromShards(schema) {
 		FROM ${schema}.paxos_get_row($2::text, $1::text, ${level}) AS k`;
 }
 
+/** @returns {Promise<string>} an ID that paxos_outcome() can settle on a cluster of any age, or else a random one */
+async function fetchRequestId() {
+	const server = latest.cluster.writer();
+	const session = server?.samples.session;
+	if (!server || !session?.functions?.includes("paxos_request_id")) return newRequestId();
+	const answer = await run({
+		server: server.index,
+		kind: "view",
+		sql: `SELECT ${session.schema}.paxos_request_id() AS id`,
+	});
+	return rowsOf(answer).at(0)?.id ?? newRequestId();
+}
+
 /**
  * Sends a write until a node answers it. Its request ID makes it take effect at most once.
  * @param {Write} write
@@ -315,9 +328,9 @@ class KeyEditor {
 	async #write(write) {
 		const text = JSON.stringify(write.params);
 		const repeated = this.#unsettled?.text === text ? this.#unsettled : null;
-		const requestId = repeated?.requestId ?? newRequestId();
 		this.#controls.disabled = true;
 		patch(this.#outcome, report({ message: "Writing…" }, ""));
+		const requestId = repeated?.requestId ?? (await fetchRequestId());
 		const answer = await submit(write, requestId, repeated !== null);
 		this.#unsettled = answer.lost ? { text, requestId } : null;
 		if (answer.error) {
