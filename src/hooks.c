@@ -394,7 +394,7 @@ static bool take_over(UtilityCall *call)
 {
 	if (!engine_will_submit() && commit_is_replicated(call->utility.statement))
 	{
-		commit_run();
+		commit_run(lock_release_with_commit);
 		return true;
 	}
 	foreach_hook (engine, take_over_utility)
@@ -502,6 +502,7 @@ static void refuse(XactEvent event)
 
 static void submit(XactEvent event)
 {
+	lock_release_with_commit();
 	/* Once an engine has put the transaction into the log, nothing may refuse it (M4). */
 	foreach_hook (engine, submit)
 		engine->submit(event);

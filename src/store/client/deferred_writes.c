@@ -395,6 +395,13 @@ void deferred_writes_supersede(const struct operation *put)
 	discard(&joined.seen);
 }
 
+void deferred_writes_append(const struct operation *operations, uint32 n_operations)
+{
+	for (uint32 i = 0; i < n_operations; i++)
+		if (find_written(&operations[i]) == NULL)
+			wait_for_commit(&operations[i]);
+}
+
 /* ---------------------------------------------------------------- a write */
 
 pg_noreturn static void refuse(const char *what, const char *instead)

@@ -33,6 +33,9 @@ extern OwnWrite *deferred_writes_find(TextArgument partition, TextArgument key);
 /* Returns one OwnWrite for each such key in the range, in no particular order. */
 extern List *deferred_writes_in_range(const struct key_range *range);
 
+/* Adds the deletes of leases that end with the COMMIT.  A key that the transaction has written is no longer attached, and stays. */
+extern void deferred_writes_append(const struct operation *operations, uint32 n_operations);
+
 /* Whether COMMIT is going to check this key. */
 extern bool deferred_writes_checks(const char *partition, const char *key);
 /* Drops the waiting writes of a key that a later put has written immediately. */

@@ -63,7 +63,7 @@ bool commit_is_replicated(const PlannedStmt *command)
 /* ---------------------------------------------------------------- committing */
 
 /* Builds the write set in the current memory context, which must survive the end of the transaction. */
-static WriteSet take_change(void)
+static WriteSet take_change(CommitAddition add_writes)
 {
 	const struct operation *writes;
 	uint32 n_writes;
@@ -78,6 +78,7 @@ static WriteSet take_change(void)
 		read_set_add_checks(&change);
 	PopActiveSnapshot();
 	read_set_check_keys();
+	add_writes();
 	writes = deferred_writes_operations(&n_writes);
 	write_set_add(&change, writes, n_writes);
 	return change;
@@ -153,11 +154,11 @@ static bool needs_two_phases(void)
  * Does everything that can fail while the block is still open.  Returns true if the transaction needs
  * two-phase commit.
  */
-static bool take_and_check(WriteSet *change)
+static bool take_and_check(WriteSet *change, CommitAddition add_writes)
 {
 	MemoryContext context = CurrentMemoryContext;
 
-	*change = take_change();
+	*change = take_change(add_writes);
 	/*
 	 * The portal that runs COMMIT belongs to the innermost savepoint and would be dropped with it.  Releasing
 	 * the savepoints also merges their statistics and settings into the top level, where the checks below
@@ -181,7 +182,7 @@ static bool take_and_check(WriteSet *change)
 	return false;
 }
 
-static void run(void)
+static void run(CommitAddition add_writes)
 {
 	MemoryContext context = AllocSetContextCreate(MessageContext, "paxoskv commit", ALLOCSET_DEFAULT_SIZES);
 	volatile bool has_two_phases = false;
@@ -193,7 +194,7 @@ static void run(void)
 	MemoryContextSwitchTo(context);
 	PG_TRY();
 	{
-		has_two_phases = take_and_check(&change);
+		has_two_phases = take_and_check(&change, add_writes);
 	}
 	PG_CATCH();
 	{
@@ -222,12 +223,12 @@ bool commit_is_running(void)
 	return is_running;
 }
 
-void commit_run(void)
+void commit_run(CommitAddition add_writes)
 {
 	is_running = true;
 	PG_TRY();
 	{
-		run();
+		run(add_writes);
 	}
 	PG_FINALLY();
 	{

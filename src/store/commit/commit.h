@@ -11,10 +11,13 @@
 
 #include "pg_compat.h"
 
+/* May add deferred writes once the deferred triggers have run. */
+typedef void (*CommitAddition)(void);
+
 /* Returns whether a top-level command is the COMMIT of such a block. */
 extern bool commit_is_replicated(const PlannedStmt *command);
 /* Commits the block through the log, and returns once this node has applied it.  Raises 40001 on a conflict. */
-extern void commit_run(void);
+extern void commit_run(CommitAddition add_writes);
 /* Whether the end of a transaction is only a step of commit_run(), which leaves another transaction open. */
 extern bool commit_is_running(void);
 

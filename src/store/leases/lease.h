@@ -51,6 +51,8 @@ extern uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool wait
 extern bool lock_release(TextArgument name);
 /* Whether a lock that was released has to last until the transaction ends, because COMMIT checks its token (K15). */
 extern bool lock_release_is_pending(TextArgument name);
+/* Adds the ends of those locks to the deferred writes, just before COMMIT submits them. */
+extern void lock_release_with_commit(void);
 /* Called by hooks.c when a transaction has ended, and its deferred writes have been submitted or dropped. */
 extern void lock_release_pending(void);
 

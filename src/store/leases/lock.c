@@ -339,6 +339,25 @@ bool lock_release_is_pending(TextArgument name)
 	return find_pending_release(&lock) != NULL;
 }
 
+/* The holds stay until the transaction has ended, so the keeper ends the leases only if the command does not. */
+void lock_release_with_commit(void)
+{
+	LeaseChange change = {0};
+	ListCell *cell;
+	Lease lease;
+	uint32 n;
+
+	(void) deferred_writes_operations(&n);
+	if (n == 0 || pending_releases == NIL)
+		return;
+	PushActiveSnapshot(GetLatestSnapshot());
+	foreach (cell, pending_releases)
+		if (lease_find_named(lfirst(cell), &lease))
+			lease_change_end(&change, &lease, false);
+	PopActiveSnapshot();
+	deferred_writes_append(change.operations, change.n);
+}
+
 void lock_release_pending(void)
 {
 	ListCell *cell;

@@ -7,7 +7,7 @@ use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Cluster->new(nodes => 3);
+my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "max_prepared_transactions = 2\n");
 my ($client, $other) = map { $cluster->patient_client(1) } 1, 2;
 
 sub value { my ($session, $statement) = @_; return $cluster->ask($session, $statement)->{value}; }
@@ -140,6 +140,26 @@ for my $case ([ 'NULL', 'ROLLBACK', '' ], [ q{'1 h'}, 'ROLLBACK', '' ], [ 'NULL'
 	is(value($other, "SELECT coalesce(paxos_get('result/$token'), '')") // '', $result, '... and the next holder sees the outcome');
 	value($other, q{SELECT paxos_unlock('job')});
 }
+
+# The lease keeper would end the lock a moment later, so it is suspended.
+$cluster->query(1, 'CREATE TABLE local_jobs (id int)');
+for my $case ([ 'READ COMMITTED', 'NULL', 'SELECT' ], [ 'READ COMMITTED', q{'1 h'}, 'INSERT INTO local_jobs VALUES (1)' ], [ 'SERIALIZABLE', 'NULL', 'SELECT' ])
+{
+	my ($level, $ttl, $statement) = @$case;
+	$token = value($client, "SELECT paxos_lock('job', $ttl)");
+	value($client, "SELECT count(paxos_lease_put($token, 'job/' || k, 'attached')) FROM unnest('{a, b}'::text[]) AS k");
+	$client->ask($_) for "BEGIN ISOLATION LEVEL $level", $statement,
+	  qq{SELECT paxos_txn('[{"lock": "job", "token": $token}]', '[{"op": "put", "key": "job/b", "value": "detached"}]', '[]')},
+	  q{SELECT paxos_unlock('job')};
+	$cluster->suspend_worker(1, 'lease keeper');
+	is($client->ask('COMMIT')->{state}, '00000', "COMMIT releases a lock: $level, TTL $ttl, $statement");
+	is($cluster->query(2, q{SELECT paxos_try_lock('job', '1 h') IS NOT NULL AND paxos_unlock('job')}), 't', '... which is free at once');
+	is($cluster->query(2, q{SELECT key, value FROM paxos_prefix('job/')}), 'job/b|detached', '... and has taken its keys with it');
+	$cluster->resume(1);
+}
+$token = value($client, q{SELECT paxos_lock('job')});
+$client->ask($_) for 'BEGIN', qq{SELECT paxos_txn('[{"lock": "job", "token": $token}]', '[]', '[]')}, q{SELECT paxos_unlock('job'), paxos_lock('job')}, 'COMMIT';
+is(passes(qq{{"lock": "job", "token": $token}}), 'true', 'a lock that was taken again outlasts the COMMIT');
 
 $cluster->wait_until_equal;
 done_testing();

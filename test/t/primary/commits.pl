@@ -84,6 +84,13 @@ subtest 'keys join a transaction' => sub {
 	$cluster->put($secondary, 'k', 'changed');
 	is($one->ask('COMMIT')->{state}, '40001', 'a key that was changed meanwhile fails the COMMIT');
 	is(notes($primary, 'conflict') . notes($secondary, 'conflict'), '00', '... with its rows');
+	my $token = $one->ask("SELECT paxos_lock('job')")->{value};
+	$one->ask($_) for "BEGIN; INSERT INTO journal (note) VALUES ('locked')",
+	  qq{SELECT paxos_txn('[{"lock": "job", "token": $token}]', '[]', '[]'), paxos_unlock('job')};
+	$cluster->suspend_worker($primary, 'lease keeper');
+	is($one->ask('COMMIT')->{state}, '00000', 'a COMMIT that releases a lock');
+	is($cluster->query($secondary, "SELECT paxos_try_lock('job') IS NOT NULL"), 't', '... does not leave that to the lease keeper');
+	$cluster->resume($primary);
 	$one->ask('RESET paxoskv.in_transaction');
 
 	$cluster->query($primary, "SELECT paxos_define('CREATE TABLE everywhere (id int PRIMARY KEY)')");
