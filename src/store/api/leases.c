@@ -122,6 +122,7 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	TextArgument key;
 	TextArgument partition;
 	LeaseRequest request;
+	List *checks = NIL;
 	Lease lease;
 	uint64 number;
 	bool found;
@@ -141,15 +142,25 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	if (!lease_request_is_done(&request, &result) && found)
 	{
 		lease_check_privileges(&lease);
+		/* K16: after this put, COMMIT could no longer tell whether the key was as the transaction has seen it. */
+		checks = deferred_writes_checks(pnstrdup(partition.data, partition.length),
+										pnstrdup(key.data, key.length));
+		for (int i = 0; i < list_length(checks); i++)
+			lease_change_append(&change, list_nth(checks, i));
 		lease_change_use(&change, &lease, BRANCH_ALWAYS);
 		lease_change_append(&change, &put);
 		lease_change_attach(&change, &lease, &put);
 		lease_change_check_keys(&change, &lease);
 		result = lease_change_submit_once(&change, &request);
 	}
+	if (!result.succeeded && checks != NIL && lease_look_up(number, &lease))
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("could not serialize access due to concurrent update"),
+						errdetail("The key has changed since this transaction read it. Nothing was written."),
+						errhint("Retry the transaction.")));
 	if (!result.succeeded)
 		lease_raise_ended((int64) number);
-	deferred_writes_supersede(&put);
+	deferred_writes_supersede(&put, checks, result.revision);
 	PG_RETURN_INT64((int64) result.revision);
 }
 

@@ -33,7 +33,7 @@ typedef struct SeenKey
 	uint32 last_write; /* if written: the index of that operation */
 } SeenKey;
 
-/* A check that already waits for COMMIT. */
+/* A check that already waits for COMMIT.  With PRECONDITION_NONE, a key that paxos_lease_put() has written immediately. */
 typedef struct CheckedKey
 {
 	struct state_hash name;
@@ -129,9 +129,29 @@ static void take_row(SeenKey *seen, HeapTuple tuple, TupleDesc columns)
 	seen->row.expiry = kv_expiry_of(heap_getattr(tuple, KV_HASH, columns, &is_null));
 }
 
-/* As this node has it, in the snapshot that the transaction's queries have. */
+static struct state_hash name_of(const struct operation *operation)
+{
+	struct state_hash partition = state_hash_bytes(0, operation->partition, operation->partition_length);
+
+	return state_hash_bytes(partition.low, operation->key, operation->key_length);
+}
+
+static bool search_checked(CheckedKey key, HASHACTION action)
+{
+	HASHCTL control = {
+		.keysize = sizeof(CheckedKey), .entrysize = sizeof(CheckedKey), .hcxt = TopTransactionContext};
+
+	if (joined.checked == NULL)
+		joined.checked =
+			hash_create("checks of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	return hash_search(joined.checked, &key, action, NULL) != NULL;
+}
+
+/* As this node has it, in the snapshot that the transaction's queries have, unless that lacks the transaction's own put. */
 static void read_row(SeenKey *seen, const struct operation *operation)
 {
+	bool is_old =
+		IsolationUsesXactSnapshot() && !search_checked((CheckedKey){.name = name_of(operation)}, HASH_FIND);
 	Relation table = store_open_table("kv");
 	ScanKeyData keys[2];
 	SysScanDesc scan;
@@ -141,7 +161,7 @@ static void read_row(SeenKey *seen, const struct operation *operation)
 						 operation->partition_length);
 	store_text_condition(&keys[1], KV_KEY, BTEqualStrategyNumber, F_TEXTEQ, operation->key,
 						 operation->key_length);
-	PushActiveSnapshot(IsolationUsesXactSnapshot() ? GetTransactionSnapshot() : GetLatestSnapshot());
+	PushActiveSnapshot(is_old ? GetTransactionSnapshot() : GetLatestSnapshot());
 	scan = systable_beginscan(table, RelationGetReplicaIndex(table), true, GetActiveSnapshot(), 2, keys);
 	tuple = systable_getnext(scan);
 	if (HeapTupleIsValid(tuple))
@@ -149,13 +169,6 @@ static void read_row(SeenKey *seen, const struct operation *operation)
 	systable_endscan(scan);
 	PopActiveSnapshot();
 	table_close(table, AccessShareLock);
-}
-
-static struct state_hash name_of(const struct operation *operation)
-{
-	struct state_hash partition = state_hash_bytes(0, operation->partition, operation->partition_length);
-
-	return state_hash_bytes(partition.low, operation->key, operation->key_length);
 }
 
 static SeenKey *find_seen(const struct operation *operation, bool *found)
@@ -314,8 +327,6 @@ static void wait_for_commit(const struct operation *operation)
 static void check_at_commit(const struct operation *operation, enum operation_precondition precondition,
 							uint64 revision)
 {
-	HASHCTL control = {
-		.keysize = sizeof(CheckedKey), .entrysize = sizeof(CheckedKey), .hcxt = TopTransactionContext};
 	CheckedKey key = {name_of(operation), precondition, revision};
 	struct operation check = {.kind = OPERATION_CHECK,
 							  .partition = operation->partition,
@@ -324,14 +335,11 @@ static void check_at_commit(const struct operation *operation, enum operation_pr
 							  .key_length = operation->key_length};
 	char operand[PRECONDITION_NUMBER_BYTES];
 
-	if (joined.checked == NULL)
-		joined.checked =
-			hash_create("checks of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	if (hash_search(joined.checked, &key, HASH_FIND, NULL) != NULL)
+	if (search_checked(key, HASH_FIND))
 		return;
 	condition_set_number(&check, precondition, COMPARE_EQUAL, key.revision, operand);
 	wait_for_commit(&check);
-	(void) hash_search(joined.checked, &key, HASH_ENTER, NULL);
+	(void) search_checked(key, HASH_ENTER);
 }
 
 /* The key as the transaction sees it; from now on it commits only if that holds. */
@@ -363,21 +371,33 @@ static bool precondition_holds(const struct operation *operation)
 	return condition_holds(operation, &lease.row);
 }
 
-bool deferred_writes_checks(const char *partition, const char *key)
+List *deferred_writes_checks(const char *partition, const char *key)
 {
+	List *checks = NIL;
+
 	for (uint32 i = 0; i < joined.n; i++)
 		if (joined.operations[i].kind == OPERATION_CHECK &&
 			operation_covers_key(&joined.operations[i], partition, (uint32) strlen(partition), key,
 								 (uint32) strlen(key)))
-			return true;
-	return false;
+			checks = lappend(checks, &joined.operations[i]);
+	return checks;
 }
 
-void deferred_writes_supersede(const struct operation *put)
+void deferred_writes_supersede(const struct operation *put, const List *checks, uint64 revision)
 {
 	uint32 kept = joined.first;
+	ListCell *cell;
 
-	if (joined.n == 0 || find_written(put) == NULL)
+	if (IsolationUsesXactSnapshot() && deferred_writes_is_wanted())
+		(void) search_checked((CheckedKey){.name = name_of(put)}, HASH_ENTER);
+	foreach (cell, checks)
+	{
+		struct operation *check = lfirst(cell);
+
+		condition_set_number(check, PRECONDITION_REVISION, COMPARE_EQUAL, revision,
+							 unconstify(char *, check->operand));
+	}
+	if (joined.n == 0 || (checks == NIL && find_written(put) == NULL))
 		return;
 	for (uint32 i = kept; i < joined.n; i++)
 	{

@@ -36,10 +36,10 @@ extern List *deferred_writes_in_range(const struct key_range *range);
 /* Adds the deletes of leases that end with the COMMIT.  A key that the transaction has written is no longer attached, and stays. */
 extern void deferred_writes_append(const struct operation *operations, uint32 n_operations);
 
-/* Whether COMMIT is going to check this key. */
-extern bool deferred_writes_checks(const char *partition, const char *key);
-/* Drops the waiting writes of a key that a later put has written immediately. */
-extern void deferred_writes_supersede(const struct operation *put);
+/* The operations by which COMMIT is going to check this key.  They last until the next deferred call. */
+extern List *deferred_writes_checks(const char *partition, const char *key);
+/* Drops the waiting writes of a key that a later put has written immediately.  The checks that it has passed now expect its revision. */
+extern void deferred_writes_supersede(const struct operation *put, const List *checks, uint64 revision);
 
 /* The scope of an attempt: every write is deferred, earlier ones are invisible, and the end drops all that it has added. */
 extern void deferred_writes_begin(void);

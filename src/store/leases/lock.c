@@ -314,7 +314,8 @@ static bool is_checked_at_commit(const Lock *lock)
 
 	lease_lock_key(place, lock->name.data, lock->name.length, lock->place.name);
 	lease_key(lease, lock->place.name);
-	return deferred_writes_checks(LEASES_PARTITION, place) || deferred_writes_checks(LEASES_PARTITION, lease);
+	return deferred_writes_checks(LEASES_PARTITION, place) != NIL ||
+		   deferred_writes_checks(LEASES_PARTITION, lease) != NIL;
 }
 
 /* No command can be submitted while a transaction aborts, so the lock is tied to the connection, and the keeper ends it. */

@@ -127,6 +127,38 @@ $client->ask($_) for 'BEGIN', q{SELECT paxos_put('twice', 'first'), paxos_put('o
 is(value($other, q{SELECT concat_ws(' ', paxos_get('twice'), paxoskv.lease_of('default', 'twice'), paxos_get('once'))}),
 	"second $lease kept", 'paxos_lease_put() replaces a deferred write of its key');
 
+my $n_keys = 0;
+for my $level ('READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE')
+{
+	for my $call (q{paxos_insert('%s/new', '1')}, q{paxos_insert('%s', '1')}, q{paxos_increment('%s')}, q{paxos_delete('%s')})
+	{
+		my $name = 'depended/' . ++$n_keys;
+		my $key = $call =~ /new/ ? "$name/new" : $name;
+		value($other, "SELECT paxos_put('$name', '7')");
+		$client->ask($_) for "BEGIN ISOLATION LEVEL $level", 'SELECT ' . sprintf($call, $name), "SELECT paxos_put('$name/other', 'kept')",
+		  map { "SELECT paxos_lease_put($lease, '$key', '$_')" } 'first', 'last';
+		is($client->ask('COMMIT')->{state}, '00000', "$level: COMMIT after $call and paxos_lease_put()");
+		is(value($other, "SELECT concat_ws(' ', paxos_get('$key'), paxoskv.lease_of('default', '$key'), paxos_get('$name/other'))"),
+			"last $lease kept", '... leaves the key attached');
+	}
+}
+
+$client->ask($_) for 'BEGIN', q{SELECT paxos_increment('counted')}, "SELECT paxos_lease_put($lease, 'counted', 10)";
+is(value($client, q{SELECT paxos_increment('counted')}) . ' ' . $client->ask('COMMIT')->{state}, '11 00000', 'a later write sees the put');
+$client->ask($_) for 'BEGIN ISOLATION LEVEL REPEATABLE READ', q{SELECT paxos_increment('counted')}, "SELECT paxos_lease_put($lease, 'counted', 20)";
+is(value($client, q{SELECT paxos_increment('counted')}) . ' ' . $client->ask('COMMIT')->{state}, '21 00000', '... even above READ COMMITTED');
+$client->ask($_) for 'BEGIN ISOLATION LEVEL REPEATABLE READ', "SELECT paxos_lease_put($lease, 'counted', 30)";
+is(value($client, q{SELECT paxos_increment('counted')}) . ' ' . $client->ask('COMMIT')->{state}, '31 00000', '... and without an earlier one');
+
+$client->ask($_) for 'BEGIN', q{SELECT paxos_insert('claimed', 'mine')};
+value($other, q{SELECT paxos_put('claimed', 'theirs')});
+is($client->ask("SELECT paxos_lease_put($lease, 'claimed', 'mine')")->{state}, '40001', 'a real conflict fails paxos_lease_put()');
+$client->ask('ROLLBACK');
+is(value($other, q{SELECT paxos_get('claimed')}), 'theirs', '... which has written nothing');
+$client->ask($_) for 'BEGIN', q{SELECT paxos_delete('claimed')}, "SELECT paxos_lease_put($lease, 'claimed', 'mine')";
+value($other, q{SELECT paxos_put('claimed', 'theirs')});
+is($client->ask('COMMIT')->{state}, '40001', 'a later conflict fails the COMMIT');
+
 for my $case ([ 'NULL', 'ROLLBACK', '' ], [ q{'1 h'}, 'ROLLBACK', '' ], [ 'NULL', 'COMMIT', 'done' ], [ q{'1 h'}, 'COMMIT', 'done' ])
 {
 	my ($ttl, $end, $result) = @$case;
