@@ -12,9 +12,21 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "libs/command/partitions.h"
 #include "store/apply/worker.h"
+#include "store/catalog/kv_scan.h"
 #include "store/catalog/store_tables.h"
+#include "store/shared/expiry_board.h"
 #include "store/shared/shmem.h"
+
+/* F4: a TTL or a history needs a leader, so such a row must not wait for a single node's first command. */
+static bool needs_lease_keeper(const TupleTableSlot *row)
+{
+	const text *partition = DatumGetTextPP(row->tts_values[KV_PARTITION - 1]);
+
+	return kv_expiry_of(row->tts_values[KV_HASH - 1]).ttl_ms != 0 ||
+		   is_history_partition(VARDATA_ANY(partition), VARSIZE_ANY_EXHDR(partition));
+}
 
 /* The highest revision; an error where one is none that a cluster could have given. */
 static uint64 highest_revision(Relation table)
@@ -38,6 +50,8 @@ static uint64 highest_revision(Relation table)
 					 errmsg("invalid rows were loaded before cluster formation: revisions %lld and %lld",
 							(long long) created, (long long) revision)));
 		highest = Max(highest, revision);
+		if (needs_lease_keeper(slot))
+			expiry_board_note(ItemPointerGetBlockNumber(&slot->tts_tid), 0);
 	}
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "store/consensus/consensus.h"
+#include "store/shared/expiry_board.h"
 #include "store/shared/settings.h"
 
 /* Entries of so many bytes, or one, are read for log requests before other work has its turn again. */
@@ -459,12 +460,12 @@ void requests_read_answered(ConsensusWorker *consensus, uint64 token, bool ok, u
 
 /* ---------------------------------------------------------------- all */
 
-/* F4: a cluster of one forms at its first command; before that there is nothing to read. */
+/* F4: a cluster of one forms at its first command, or for loaded rows that expire.  Before that there is nothing to read. */
 static void advance_unformed(ConsensusWorker *consensus)
 {
 	if (!formation_alone(&consensus->formation) || consensus->admission != ADMIT)
 		return;
-	if (!queue_empty(&consensus->commands))
+	if (!queue_empty(&consensus->commands) || expiry_board_is_in_use())
 		formation_first_command(&consensus->formation);
 	while (!queue_empty(&consensus->reads))
 	{

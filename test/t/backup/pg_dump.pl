@@ -136,6 +136,22 @@ $alone->start(1);
 is($alone->get(1, 'changed'), 'second', '... a restart later, too');
 is($alone->query(1, 'SELECT rows, agrees FROM paxos_verify()'), scalar(split(/\n/, $before)) + 1 . '|t', '... and is whole');
 
+# Such keys need a leader, so the server must not wait for a write before it forms its cluster.
+for my $case (
+	[ 'expiry', q{SELECT paxos_put('brief', 'x', ttl => '3 s')}, q{SELECT paxos_get('brief') IS NULL} ],
+	[ 'history', q{SELECT paxos_keep_history('kept', '1 day'); SELECT paxos_put('kept', 'x')},
+		q{SELECT value = 'x' FROM paxos_as_of((SELECT revision FROM paxos_get_row('kept')), 'kept')} ])
+{
+	my ($name, $write, $check) = @$case;
+	my $restored = PaxosKV::Cluster->new(nodes => 1, name => $name, start => 0, secret => 0);
+	$restored->start(1);
+	$alone->query(1, "SELECT paxos_delete('brief'); $write");
+	$alone->node(1)->command_ok([ 'pg_dump', '-Fc', '-d', $alone->node(1)->connstr('postgres'), '-f', "$archive.$name" ], "a dump with $name");
+	$restored->node(1)->command_ok([ 'pg_restore', '-d', $restored->node(1)->connstr('postgres'), "$archive.$name" ], '... is restored');
+	ok(eval { $restored->wait_for($name, sub { $restored->try(1, $check)->{out} eq 't' }, 30) }, '... which works without a write');
+	$restored->stop(1);
+}
+
 # ---------------------------------------------------------------- into a server that only looks at it
 
 my $plain = PaxosKV::Node->new('plain');
