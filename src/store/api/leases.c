@@ -30,6 +30,8 @@
 #define RENEWED_MAX 10000
 /* The shortest TTL is a second, or three election timeouts if that is less. */
 #define TTL_MIN_MS Min(1000, 3 * (int64) paxoskv_election_timeout)
+/* This is above the documented limit, because 0.5.0 counted a year as 360 days and so accepted almost 102 of them. */
+#define LEASE_TTL_MAX_MS (102 * 365.0 * SECS_PER_DAY * 1000)
 
 PG_FUNCTION_INFO_V1(paxos_lease);
 PG_FUNCTION_INFO_V1(paxos_lease_put);
@@ -57,15 +59,12 @@ static uint64 lease_argument(FunctionCallInfo fcinfo, int position)
 static uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position)
 {
 	int64 least = TTL_MIN_MS;
-	const Interval *interval;
-	int64 ms;
+	double ms;
 
 	if (PG_ARGISNULL(position))
 		return 0;
-	interval = PG_GETARG_INTERVAL_P(position);
-	ms = interval->time / 1000 +
-		 (interval->day + (int64) interval->month * DAYS_PER_MONTH) * SECS_PER_DAY * 1000;
-	if (ms < least || ms > (int64) 100 * 366 * SECS_PER_DAY * 1000)
+	ms = sql_interval_ms(PG_GETARG_DATUM(position));
+	if (ms < (double) least || ms > LEASE_TTL_MAX_MS)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("lease TTL is out of range"),
 						errdetail("The TTL must be between %lld ms and 100 years.", (long long) least),
 						errhint("Pass NULL for a lease that lasts as long as the connection.")));
@@ -92,6 +91,14 @@ static LeaseRequest request_argument(FunctionCallInfo fcinfo, int position, cons
 	return lease_request(id.data, id.length, asked);
 }
 
+/* K11: a retry may reach a node of 0.5.0, so the digest has the TTL as that version counts it. */
+static const char *asked_of_lease(const Interval *ttl)
+{
+	return psprintf("lease " INT64_FORMAT,
+					ttl->time / 1000 +
+						(ttl->day + (int64) ttl->month * DAYS_PER_MONTH) * SECS_PER_DAY * 1000);
+}
+
 Datum paxos_lease(PG_FUNCTION_ARGS)
 {
 	LeaseRequest request;
@@ -102,7 +109,8 @@ Datum paxos_lease(PG_FUNCTION_ARGS)
 	ttl_ms = lease_ttl_argument(fcinfo, 0);
 	if (begins_elsewhere(ttl_ms))
 		return shard_call_first(fcinfo, sql_request_id_argument(fcinfo, 1), false);
-	request = request_argument(fcinfo, 1, psprintf("lease " UINT64_FORMAT, ttl_ms));
+	request =
+		request_argument(fcinfo, 1, asked_of_lease(ttl_ms > 0 ? PG_GETARG_INTERVAL_P(0) : &(Interval){0}));
 	lease_begin(&lease, lease_terms_of(ttl_ms), &request);
 	PG_RETURN_INT64((int64) lease.number);
 }

@@ -111,6 +111,10 @@ is($client->ask(qq{SELECT paxos_lease_put($lease, 'typed/' || i, v) FROM (VALUES
 $client->ask(qq{SELECT paxos_lease_put($lease, 'typed/' || i, 7) FROM generate_series(3, 4) AS i});
 is(value($client, q{SELECT string_agg(value, ' ' ORDER BY key) FROM paxos_prefix('typed/')}), '[1, 2] {} 7 7', '... and integers');
 is($client->ask(q{SELECT paxos_lease('1 s')})->{state}, '00000', 'a TTL of one second');
+$lease = value($client, q{SELECT paxos_lease('1 year')});
+is(value($client, "SELECT extract(epoch FROM ttl) = extract(epoch FROM interval '1 year') FROM paxoskv.leases WHERE lease = $lease"), 't',
+	'a TTL of one year is as long as that of a key');
+is($client->ask("SELECT paxos_lease('$_->[0]')")->{state}, $_->[1], "a TTL of $_->[0]") for [ '101 years 8 months', '00000' ], [ '102 years', '22023' ];
 
 # ---------------------------------------------------------------- deferred writes
 
