@@ -81,30 +81,17 @@ uint64_t heard_keys_index(const struct heard_keys *keys, const struct paxos_read
 
 /* ---------------------------------------------------------------- reads that pass a long delete */
 
-static bool starts_within(const struct key_range *range, const struct key_range *other)
-{
-	return key_range_contains(other, range->partition, range->partition_length, range->start,
-							  range->start_length);
-}
-
 static bool operation_may_change_keys(const struct operation *operation, const struct key_range *keys)
 {
-	char end[COMMAND_KEY_BYTES_MAX + 1];
-	struct key_range deleted;
-
 	if (is_own_key_with_prefix(operation, SHARD_PREFIX))
 		return true;
 	if ((operation_is_range_delete(operation) || operation_type(operation)->scope == SCOPE_PARTITION) &&
 		!is_internal_partition(operation->partition, operation->partition_length))
-	{
-		deleted = operation_range(operation, end);
-		return starts_within(keys, &deleted) || starts_within(&deleted, keys);
-	}
+		return operation_meets_range(operation, keys);
 	if (!changes_only_its_key(operation))
 		return true;
 	return operation_is_of_keys(operation) && operation_type(operation)->writes &&
-		   key_range_contains(keys, operation->partition, operation->partition_length, operation->key,
-							  operation->key_length);
+		   operation_meets_range(operation, keys);
 }
 
 bool entry_may_change_keys(const struct paxos_entry *entry, const struct key_range *keys)

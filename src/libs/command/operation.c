@@ -87,6 +87,24 @@ bool key_range_contains(const struct key_range *range, const char *partition, ui
 		   (range->end == NULL || compare_bytes(key, key_length, range->end, range->end_length) < 0);
 }
 
+static bool starts_within(const struct key_range *range, const struct key_range *other)
+{
+	return key_range_contains(other, range->partition, range->partition_length, range->start,
+							  range->start_length);
+}
+
+bool operation_meets_range(const struct operation *operation, const struct key_range *range)
+{
+	uint8_t scope = operation_type(operation)->scope;
+	struct key_range own = explicit_range(operation);
+
+	if (scope == SCOPE_NONE || scope == SCOPE_STORE)
+		return scope == SCOPE_STORE;
+	return starts_within(&own, range) ||
+		   operation_covers_key(operation, range->partition, range->partition_length, range->start,
+								range->start_length);
+}
+
 bool operation_covers_key(const struct operation *operation, const char *partition, uint32_t partition_length,
 						  const char *key, uint32_t key_length)
 {

@@ -300,6 +300,9 @@ struct key_range operation_range(const struct operation *operation, char *buffer
 bool key_range_contains(const struct key_range *range, const char *partition, uint32_t partition_length,
 						const char *key, uint32_t key_length);
 
+/* Whether the operation names a key of the range, whatever its scope.  It may be true for an empty range. */
+bool operation_meets_range(const struct operation *operation, const struct key_range *range);
+
 /* Whether the operation names this key of that partition, whatever its scope. */
 bool operation_covers_key(const struct operation *operation, const char *partition, uint32_t partition_length,
 						  const char *key, uint32_t key_length);

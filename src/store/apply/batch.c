@@ -12,6 +12,7 @@
 #include "store/apply/dry_run.h"
 #include "store/apply/fold.h"
 #include "store/apply/history.h"
+#include "store/apply/large_delete.h"
 #include "store/apply/policy.h"
 #include "store/apply/quotas.h"
 #include "store/apply/shards.h"
@@ -21,6 +22,7 @@
 #include "libs/command/row.h"
 #include "store/engine/engine.h"
 #include "store/shared/failed_operation.h"
+#include "store/shared/workers.h"
 
 /* ---------------------------------------------------------------- checks (T4) */
 
@@ -440,7 +442,11 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 		struct operation_result done;
 
 		if (!operation_is_done(&operation, result->succeeded))
+		{
+			if (reader.n_operations == 1)
+				large_delete_note(&operation);
 			continue;
+		}
 		done = fold_operation(fold, entry, &reader.header, &operation);
 		if (!operation_type(&operation)->reads)
 			result->rows_removed += (int64) done.count;
@@ -722,9 +728,11 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	fold.own_session = own_session;
 	fold.details_context = details_context;
 	load_rows(&fold, entries, n);
+	/* T10: the engines keep their state in the apply worker, and the range deleter's entry does not concern them. */
 	foreach_engine (engine, begin_batch)
-		engine->begin_batch((ReplayTarget){&state->applied, &state->hash, &state->definition, &fold.is_full,
-										   results_refuse_outdated});
+		if (worker_kind != WORKER_RANGE_DELETER)
+			engine->begin_batch((ReplayTarget){&state->applied, &state->hash, &state->definition,
+											   &fold.is_full, results_refuse_outdated});
 	for (i = 0; i < n && (i == 0 || !is_full(&fold, &entries[i])); i++)
 	{
 		enum session_verdict verdict =
@@ -747,7 +755,8 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 		policy_note_change(state);
 	state->applied = entries[i - 1].slot;
 	foreach_engine (engine, end_batch)
-		engine->end_batch(state->applied);
+		if (worker_kind != WORKER_RANGE_DELETER)
+			engine->end_batch(state->applied);
 	note_point(&fold, state->applied);
 	return n_results;
 }

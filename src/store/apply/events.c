@@ -101,10 +101,15 @@ void events_add(WatchKind kind, ApplyRow *row, uint64 slot, const char *value, u
 
 void events_add_clear(WatchKind kind, const struct operation *operation, uint64 slot)
 {
-	WatchHead head = {
-		.kind = (uint8) kind, .partition_length = operation->partition_length, .revision = slot};
+	char end[COMMAND_KEY_BYTES_MAX + 1];
+	struct key_range range = operation_range(operation, end);
+	WatchHead head = {.kind = (uint8) kind,
+					  .partition_length = operation->partition_length,
+					  .key_length = range.start_length,
+					  .value_length = range.end_length,
+					  .revision = slot};
 
-	(void) append(&head, operation->partition, "", "");
+	(void) append(&head, operation->partition, range.start, range.end != NULL ? range.end : "");
 }
 
 void events_publish(uint64 applied)

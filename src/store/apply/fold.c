@@ -12,6 +12,7 @@
 #include "store/apply/events.h"
 #include "store/apply/fold.h"
 #include "store/apply/history.h"
+#include "store/apply/large_delete.h"
 #include "store/apply/policy.h"
 #include "store/apply/term.h"
 #include "base/bytes.h"
@@ -431,7 +432,11 @@ int64 fold_clear(Fold *fold, const ApplyEntry *entry, const struct operation *op
 	StoreClear what;
 	struct state_hash sum;
 	int64 removed;
+	Usage prepared;
 
+	if (large_delete_take(operation, fold->state, &prepared))
+		return prepared.keys;
+	large_delete_before_range(operation);
 	fold_write_rows(fold);
 	what = what_is_cleared(fold->state, operation);
 	removed = store_clear(what, operation->partition, operation->partition_length, &sum);
@@ -468,6 +473,9 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 	Usage deleted = {0};
 	KvScan scan;
 
+	if (large_delete_take(operation, fold->state, &deleted))
+		return deleted;
+	large_delete_before_range(operation);
 	fold_write_rows(fold);
 	kv_scan_begin(&scan, &range, NULL);
 	fold->purged_key = (Value){0};

@@ -12,6 +12,7 @@
 #include "store/apply/archives.h"
 #include "store/apply/deleted_keys.h"
 #include "store/apply/flush.h"
+#include "store/apply/large_delete.h"
 #include "store/apply/policy.h"
 #include "store/apply/shards.h"
 #include "store/apply/term.h"
@@ -304,6 +305,7 @@ void apply_begin(ApplyWorker *apply)
 {
 	SnapshotShared *snapshot = &paxos_shared->snapshot;
 
+	large_delete_stop();
 	deleted_forget_all();
 	read_tables(apply);
 	expiry_board_invalidate();

@@ -28,6 +28,7 @@
 #include "pg_compat.h"
 #include "store/apply/apply.h"
 #include "store/apply/deleted_keys.h"
+#include "store/apply/large_delete.h"
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/kv_scan.h"
 #include "store/catalog/store_tables.h"
@@ -420,6 +421,7 @@ static void insert_bulk(StoreRows *open, ApplyRow **rows)
 
 void store_write_rows(StoreRows *open, ApplyRow **rows, int n)
 {
+	large_delete_before_rows(rows, n);
 	for (int i = 0; i < n;)
 		if (begins_with_bulk(rows + i, n - i))
 		{

@@ -20,6 +20,7 @@
 #include "store/apply/deleted_keys.h"
 #include "store/apply/events.h"
 #include "store/apply/flush.h"
+#include "store/apply/large_delete.h"
 #include "store/apply/policy.h"
 #include "store/apply/shards.h"
 #include "store/apply/term.h"
@@ -149,7 +150,10 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	MemoryContextReset(apply->details_context);
 	PG_TRY();
 	{
-		n_results = apply_in_transaction(apply, entries, n, &state);
+		if (large_delete_apply(entries, &state, apply->results))
+			n_results = 1;
+		else
+			n_results = apply_in_transaction(apply, entries, large_delete_limit_batch(entries, n), &state);
 	}
 	PG_CATCH();
 	{
@@ -170,6 +174,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	first = !apply->state.stored;
 	apply->state = state;
 	flush_note(state.applied);
+	large_delete_proceed();
 	if (apply->waits || apply->stopped)
 	{
 		apply->stopped = false;
@@ -380,6 +385,7 @@ static void stay_held(ApplyWorker *apply)
 	SnapshotShared *snapshot = &paxos_shared->snapshot;
 	BackupBoard *backup = &paxos_shared->backup;
 
+	large_delete_stop();
 	deleted_forget_all(); /* the loader may bring those keys back */
 	expiry_board_invalidate();
 	while (apply_is_hold_asked())

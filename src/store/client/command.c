@@ -16,6 +16,7 @@
 #include "store/client/client.h"
 #include "store/client/command.h"
 #include "store/client/deferred_writes.h"
+#include "store/client/large_delete.h"
 #include "store/client/late_errors.h"
 #include "store/client/privileges.h"
 #include "store/client/request.h"
@@ -425,7 +426,7 @@ static ClientResult run(Submission *submission)
 
 	if (submission->fence == NULL)
 		request_check_not_diverged(REQUEST_COMMAND, has_request_id);
-	do
+	for (bool is_first = true;; is_first = false)
 	{
 		uint64 checked_at = 0;
 
@@ -438,9 +439,15 @@ static ClientResult run(Submission *submission)
 		if (submission->command.checked != NULL)
 			submission->stamp = checked_at;
 		request_check_admission(REQUEST_COMMAND, has_request_id);
+		/* That can take long enough for the stamp to become too old. */
+		if (is_first && large_delete_prepare(&submission->command, command_submit_preparatory))
+			continue;
 		if (deadline == 0)
 			deadline = request_deadline();
-	} while (!submit(submission, size, deadline, &result));
+		large_delete_wait(&submission->command, deadline);
+		if (submit(submission, size, deadline, &result))
+			break;
+	}
 	return result;
 }
 
@@ -685,6 +692,7 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 	if (is_temporary_refusal())
 		return FATE_REFUSED;
 	request_check_admission(REQUEST_COMMAND, has_request_id);
+	large_delete_wait(&submission.command, request_deadline());
 	request = request_allocate(REQUEST_COMMAND, has_request_id, size, request_deadline());
 	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
 	{

@@ -20,6 +20,7 @@
 #include "store/leases/expiry.h"
 #include "store/shards/state/state.h"
 #include "store/shared/clock.h"
+#include "store/shared/delete_board.h"
 #include "store/shared/expiry_board.h"
 
 /* These keep a command from delaying other writes, and a turn from delaying leases, by more than a few milliseconds. */
@@ -142,7 +143,7 @@ static const char *copy_column(TupleTableSlot *row, int column, uint32 *length)
 	return VARDATA(copy);
 }
 
-/* N1: a key that has left, or that an intent holds, would have the whole command refused. */
+/* N1: a key that has left, or that an intent holds, would have the whole command refused.  One in the range of a large delete would undo its preparation (T10). */
 static void add_expiry(Search *search, uint64 since)
 {
 	struct operation operation = {.kind = OPERATION_EXPIRE, .operand_length = EXPIRE_OPERAND_BYTES};
@@ -155,6 +156,8 @@ static void add_expiry(Search *search, uint64 since)
 	operation.partition = copy_column(search->row, KV_PARTITION, &length);
 	operation.partition_length = (uint16) length;
 	operation.key = copy_column(search->row, KV_KEY, &operation.key_length);
+	if (delete_board_conflicts(&operation))
+		return;
 	span = shard_span_of_operation(&operation);
 	if (!search->is_shard ||
 		(shard_owns(&search->shard, &span) && !shard_holds(&search->shard, &span, false)))

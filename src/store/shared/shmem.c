@@ -13,6 +13,7 @@
 #include "store/shared/arena.h"
 #include "store/shared/lease_holds.h"
 #include "store/shared/primary_board.h"
+#include "store/shared/delete_board.h"
 #include "store/shared/expiry_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
@@ -70,6 +71,7 @@ void shmem_request_space(void)
 	RequestAddinShmemSpace(add_size(shared_size(), lease_holds_shmem_size()));
 	RequestAddinShmemSpace(primary_board_size());
 	RequestAddinShmemSpace(storage_board_size());
+	RequestAddinShmemSpace(sizeof(DeleteBoard));
 	RequestAddinShmemSpace(watchers_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE_NAME, N_LWLOCKS);
 }
@@ -201,6 +203,7 @@ void shmem_startup(void)
 	lease_holds_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[3].lock);
 	primary_board_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[4].lock);
 	storage_board_attach();
+	delete_board_attach();
 	watch_attach(feed_bytes + FEED_BYTES, !found);
 	watchers_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[5].lock);
 	LWLockRelease(AddinShmemInitLock);

@@ -17,7 +17,7 @@ typedef enum WatchKind
 	WATCH_VOID = 0, /* superseded by another event of the same revision */
 	WATCH_PUT,
 	WATCH_DELETE,
-	WATCH_CLEAR,    /* one partition */
+	WATCH_CLEAR,    /* one partition, or the range from the key to the value if either is not empty */
 	WATCH_CLEAR_ALL /* all partitions */
 } WatchKind;
 

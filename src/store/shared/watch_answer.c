@@ -5,6 +5,7 @@
 
 #include "miscadmin.h"
 
+#include "libs/command/operation.h"
 #include "store/shared/watch_answer.h"
 
 static void give_last(WatchAnswer *answer, uint64 seen)
@@ -43,6 +44,20 @@ static void list_all(WatchAnswer *answer)
 
 /* ---------------------------------------------------------------- changes */
 
+static bool is_range_delete(const WatchHead *head)
+{
+	return head->kind == WATCH_CLEAR && head->key_length + head->value_length > 0;
+}
+
+/* Whether the range of a WATCH_CLEAR can contain a key with the prefix. */
+static bool meets_prefix(const WatchAnswer *answer, const WatchHead *head, const char *start)
+{
+	return compare_bytes(start, Min(head->key_length, answer->prefix_length), answer->prefix,
+						 answer->prefix_length) <= 0 &&
+		   (head->value_length == 0 || compare_bytes(answer->prefix, answer->prefix_length,
+													 start + head->key_length, head->value_length) < 0);
+}
+
 static bool is_watched(const WatchAnswer *answer, const WatchHead *head, const char *partition)
 {
 	if (head->kind == WATCH_VOID)
@@ -52,9 +67,10 @@ static bool is_watched(const WatchAnswer *answer, const WatchHead *head, const c
 	if (head->partition_length != answer->partition_length ||
 		memcmp(partition, answer->partition, answer->partition_length) != 0)
 		return false;
-	return head->kind == WATCH_CLEAR ||
-		   (head->key_length >= answer->prefix_length &&
-			memcmp(partition + head->partition_length, answer->prefix, answer->prefix_length) == 0);
+	if (head->kind == WATCH_CLEAR)
+		return meets_prefix(answer, head, partition + head->partition_length);
+	return head->key_length >= answer->prefix_length &&
+		   memcmp(partition + head->partition_length, answer->prefix, answer->prefix_length) == 0;
 }
 
 static WatchRow row_of_event(const WatchHead *head, const char *partition)
@@ -109,7 +125,11 @@ static bool add_changes(WatchAnswer *answer, uint64 position, uint64 through)
 		if (!watch_copy(position, copy, head.length))
 			return false;
 		if (is_watched(answer, &head, copy + sizeof(head)))
+		{
+			if (is_range_delete(&head)) /* only the table can tell which keys remain */
+				return false;
 			add_change(answer, row_of_event(&head, copy + sizeof(head)));
+		}
 		pfree(copy);
 		position += head.length;
 	}

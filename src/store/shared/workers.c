@@ -85,6 +85,8 @@ static const WorkerType worker_types[] = {
 	[RELAY_PROBER] = {"paxoskv relay prober", "paxoskv_prober_main", FOR_ONE_JOB, .election_timeouts = 5},
 	[STORAGE_PROBER] = {"paxoskv storage prober", "paxoskv_storage_prober_main", FOR_ONE_JOB,
 						.wait_event = "PaxoskvStorage", .election_timeouts = 1},
+	[RANGE_DELETER] = {"paxoskv range deleter", "paxoskv_range_deleter_main", FOR_ONE_JOB,
+					   .kind = WORKER_RANGE_DELETER},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
@@ -94,13 +96,13 @@ const char *worker_name(WorkerId id)
 	return worker_types[id].name;
 }
 
-/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer and the probers need not run beside a restore. */
+/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer, the probers and the range deleter need not run beside a restore. */
 int errhint_worker_slots(void)
 {
 	return errhint(
 		"Increase max_worker_processes and restart the server. paxoskv needs up to %d worker slots, "
 		"in addition to those of parallel queries and other extensions.",
-		(int) lengthof(worker_types) - 3);
+		(int) lengthof(worker_types) - 4);
 }
 
 /* ---------------------------------------------------------------- launching */

@@ -31,6 +31,7 @@ typedef enum WorkerId
 	ANALYZER,
 	RELAY_PROBER,
 	STORAGE_PROBER,
+	RANGE_DELETER,
 	WORKER_IDS
 } WorkerId;
 
@@ -50,6 +51,7 @@ extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_analyzer_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_prober_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_storage_prober_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_range_deleter_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 
 /* As pg_stat_activity.backend_type shows it. */
@@ -113,7 +115,8 @@ typedef enum WorkerKind
 	WORKER_OTHER, /* any other process, backends included */
 	WORKER_APPLY,
 	WORKER_SNAPSHOT_LOADER,
-	WORKER_SCHEMA_REPLAY /* runs users' code, so it gets none of the exemptions of the two above */
+	WORKER_RANGE_DELETER,
+	WORKER_SCHEMA_REPLAY /* runs users' code, so it gets none of the exemptions of those above */
 } WorkerKind;
 
 /* Set by worker_start(). */
@@ -127,7 +130,8 @@ static inline bool am_apply_worker(void)
 /* Whether this process changes rows as the log or a snapshot dictates, which no other process may do. */
 static inline bool am_state_writer(void)
 {
-	return worker_kind == WORKER_APPLY || worker_kind == WORKER_SNAPSHOT_LOADER;
+	return worker_kind == WORKER_APPLY || worker_kind == WORKER_SNAPSHOT_LOADER ||
+		   worker_kind == WORKER_RANGE_DELETER;
 }
 
 #endif /* PAXOSKV_SHARED_WORKERS_H */
