@@ -11,6 +11,7 @@
 #include "utils/wait_event.h"
 
 #include "pg_compat.h"
+#include "store/catalog/caller.h"
 #include "store/catalog/kv_scan.h"
 #include "store/client/call_stats.h"
 #include "store/client/errors.h"
@@ -22,6 +23,7 @@
 /* Apply takes about 30 ms to delete this many rows.  Each chunk of a large value counts as one. */
 #define LARGE_DELETE_ROWS 20000
 #define CHUNK_BYTES 2000
+#define PAUSE_MS 100
 
 static bool is_large(const struct operation *operation)
 {
@@ -40,6 +42,19 @@ static bool is_large(const struct operation *operation)
 	return n_rows >= LARGE_DELETE_ROWS;
 }
 
+/* A shard that has forwarded the call gives up after paxoskv.commit_timeout of silence, and that would cancel the delete. */
+static void tell_remote_caller(void)
+{
+	if (caller_is_remote())
+		ereport(INFO, (errmsg_internal("still running")));
+}
+
+static void wait_for_deleter(DeletePhase phase)
+{
+	tell_remote_caller();
+	delete_board_wait(phase);
+}
+
 /* Apply ignores an announcement while another delete is being prepared, and two clients can have found none at the same time. */
 static void announce(const struct operation *operation, SubmitPreparatory submit)
 {
@@ -51,7 +66,7 @@ static void announce(const struct operation *operation, SubmitPreparatory submit
 		DeletePhase phase;
 
 		while ((phase = delete_board_phase()) != DELETE_NONE && !delete_board_is_for(operation))
-			delete_board_wait(phase);
+			wait_for_deleter(phase);
 		submit(&announcement, 1);
 	} while (delete_board_phase() != DELETE_NONE && !delete_board_is_for(operation));
 }
@@ -69,11 +84,11 @@ bool large_delete_prepare(const Command *command, SubmitPreparatory submit)
 	announce(operation, submit);
 	begun_ms = clock_ms();
 	while ((phase = delete_board_phase()) != DELETE_READY && delete_board_is_for(operation))
-		delete_board_wait(phase);
+		wait_for_deleter(phase);
 	/* Other nodes may be a little slower, and their apply would wait for the difference. */
 	until_ms = clock_ms() + (clock_ms() - begun_ms) / 4;
-	while (phase == DELETE_READY && request_time_left(until_ms) > 0)
-		request_pause(request_time_left(until_ms), compat_wait_event("PaxoskvLargeDelete"));
+	for (; phase == DELETE_READY && request_time_left(until_ms) > 0; tell_remote_caller())
+		request_pause(Min(request_time_left(until_ms), PAUSE_MS), compat_wait_event("PaxoskvLargeDelete"));
 	return true;
 }
 
@@ -107,4 +122,15 @@ void large_delete_wait(const Command *command, uint64 deadline)
 																						: REFUSED_COMMAND)),
 						errhint("Retry the call.")));
 	}
+}
+
+/* Gets are let through, because a read across shards can consist of them. */
+bool large_delete_excludes(const Command *part)
+{
+	KeyRange range = delete_board_range();
+
+	for (uint32 i = 0; i < part->n_operations && delete_board_phase() != DELETE_NONE; i++)
+		if (part->operations[i].kind != OPERATION_GET && operation_meets_range(&part->operations[i], &range))
+			return true;
+	return false;
 }

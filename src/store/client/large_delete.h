@@ -14,5 +14,7 @@ typedef void (*SubmitPreparatory)(const struct operation *operations, uint32 n_o
 extern bool large_delete_prepare(const Command *command, SubmitPreparatory submit);
 /* Waits for a large delete that covers keys which the command writes.  Raises 53000 at the deadline. */
 extern void large_delete_wait(const Command *command, uint64 deadline);
+/* Whether this shard's part of a transaction has to be retried.  Its intent would have the delete refused, and its finish would undo the preparation. */
+extern bool large_delete_excludes(const Command *part);
 
 #endif /* PAXOSKV_CLIENT_LARGE_DELETE_H */

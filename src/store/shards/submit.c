@@ -6,6 +6,7 @@
 #include "utils/snapmgr.h"
 
 #include "store/apply/apply.h"
+#include "store/client/large_delete.h"
 #include "store/client/members.h"
 #include "store/client/request_history.h"
 #include "store/features/features.h"
@@ -234,7 +235,7 @@ void shard_serve_submit(struct shard_reader *arguments, ShardReply *reply)
 	command.checked = n_checked > 0 ? part.operations : NULL;
 	command.n_checked = Min(n_checked, part.n_operations);
 	require_known_operations(part.operations, part.n_operations);
-	if (last->kind == OPERATION_PREPARE && shard_must_yield_to_write(last))
+	if (last->kind == OPERATION_PREPARE && (shard_must_yield_to_write(last) || large_delete_excludes(&part)))
 		result.verdict = SHARD_BUSY;
 	else if (may_own(&part) || knows_request(&command))
 		result = command_submit_here(&command);
