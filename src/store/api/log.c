@@ -16,6 +16,7 @@
 #include "store/client/client.h"
 #include "store/client/privileges.h"
 #include "libs/command/row.h"
+#include "store/shared/delete_board.h"
 
 PG_FUNCTION_INFO_V1(paxos_log);
 
@@ -163,7 +164,10 @@ static void add_operation(RowBuilder *row, LogCursor *cursor, const struct opera
 {
 	bool is_readable = may_read_keys(operation);
 
-	add_entry(row, &cursor->entry, &cursor->reader.header, operation_kind_name(operation->kind));
+	add_entry(row, &cursor->entry, &cursor->reader.header,
+			  delete_board_is_announcement(&cursor->reader, operation)
+				  ? "announcement"
+				  : operation_kind_name(operation->kind));
 	if (cursor->reader.request_id_length > 0 && is_readable)
 		row_add_bytes_as_text(row, cursor->reader.request_id, cursor->reader.request_id_length);
 	else

@@ -443,7 +443,7 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 
 		if (!operation_is_done(&operation, result->succeeded))
 		{
-			if (reader.n_operations == 1)
+			if (delete_board_is_announcement(&reader, &operation))
 				large_delete_note(&operation);
 			continue;
 		}

@@ -43,8 +43,7 @@ void large_delete_stop(void)
 
 void large_delete_note(const struct operation *operation)
 {
-	if (!am_apply_worker() || operation->branch != BRANCH_ELSE || !delete_board_accepts(operation) ||
-		delete_board_phase() != DELETE_NONE)
+	if (!am_apply_worker() || delete_board_phase() != DELETE_NONE)
 		return;
 	delete_board_set_range(operation);
 	pg_atomic_write_u64(&delete_board->begin_by_ms, PG_UINT64_MAX);
@@ -64,9 +63,12 @@ void large_delete_before_rows(ApplyRow *const *rows, int n)
 			(void) hold_deleter();
 }
 
+/* If apply deletes the very range itself, as when the announcement is in the same batch, no command is left to prepare for. */
 void large_delete_before_range(const struct operation *operation)
 {
-	if (am_apply_worker() && delete_board_conflicts(operation))
+	if (am_apply_worker() && delete_board_is_for(operation))
+		large_delete_stop();
+	else if (am_apply_worker() && delete_board_conflicts(operation))
 		(void) hold_deleter();
 }
 

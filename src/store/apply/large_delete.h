@@ -39,7 +39,7 @@ static inline uint64 large_delete_patience_ms(void)
 
 /* ---- in apply's transaction */
 
-/* For the only operation of a command, if its branch is not taken. */
+/* For the operation of an announcement. */
 extern void large_delete_note(const struct operation *operation);
 /* One of these must precede every change of paxoskv.kv.  They return when the deleter has none of the rows. */
 extern void large_delete_before_rows(ApplyRow *const *rows, int n);

@@ -76,6 +76,13 @@ bool delete_board_accepts(const struct operation *operation)
 		   !is_internal_partition(operation->partition, operation->partition_length);
 }
 
+/* A client can make the same operation with paxos_txn(), and could then occupy the board at no cost.  But its command has a stamp (V3). */
+bool delete_board_is_announcement(const struct command_reader *command, const struct operation *operation)
+{
+	return command->n_operations == 1 && command->header.stamp == 0 && operation->branch == BRANCH_ELSE &&
+		   delete_board_accepts(operation);
+}
+
 void delete_board_set_range(const struct operation *operation)
 {
 	struct key_range range = operation_range(operation, delete_board->end);

@@ -9,7 +9,7 @@
 #include "port/atomics.h"
 #include "storage/condition_variable.h"
 
-#include "libs/command/operation.h"
+#include "libs/command/command.h"
 
 /* The range deleter has a transaction from DELETE_RUNNING through DELETE_APPLYING.  Only it can leave that group of phases. */
 typedef enum DeletePhase
@@ -55,6 +55,8 @@ extern void delete_board_wait(DeletePhase phase);
 
 /* Whether the operation deletes a range that the board can hold, of a user's partition. */
 extern bool delete_board_accepts(const struct operation *operation);
+extern bool delete_board_is_announcement(const struct command_reader *command,
+										 const struct operation *operation);
 extern void delete_board_set_range(const struct operation *operation);
 /* The result points into the board. */
 extern struct key_range delete_board_range(void);

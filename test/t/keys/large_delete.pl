@@ -94,12 +94,35 @@ subtest 'watchers, quotas, history and request IDs' => sub {
 };
 
 subtest 'a cancel' => sub {
+	my $before = $cluster->query($origin, "SELECT paxos_put('a', 1)");
 	my ($session) = delete_until('rows_deleted', "paxos_delete_prefix('k', 'old')");
 	$cluster->query($origin, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE 'SELECT paxos_delete_prefix%'");
 	is($session->await->{state}, '57014', 'ends the call');
 	$cluster->resume($origin);
 	$cluster->query($_, "SELECT paxos_put('k1', 'x', 'old')") for $cluster->ids;
 	is_left($keys, 'nothing is deleted, and the range can be written again');
+	is($cluster->query($origin, "SELECT kind, key FROM paxos_log($before, NULL) WHERE kind <> 'put' AND partition = 'old'"),
+		'announcement|k', 'the log shows no delete');
+};
+
+# These suspend the deleter, so that a needless preparation would last.
+subtest 'a node that applies the announcement and the command together' => sub {
+	my $apply = $cluster->worker_pid($other, 'apply');
+	$cluster->suspend_at($other, 'rows_deleted');
+	kill 'STOP', $apply;
+	my $revision = $cluster->query($origin, "SELECT paxos_clear('old') \\g /dev/null\nSELECT paxos_put('a', 1)");
+	$cluster->wait_for('the node to learn of both', sub { $cluster->status($other, 'chosen_slot') >= $revision });
+	kill 'CONT', $apply;
+	$cluster->query($other, 'SELECT paxos_sync()');
+	is($cluster->try($other, "SET paxoskv.commit_timeout = '5s'; SELECT paxos_put('k1', 'x', 'old')")->{state}, '00000', 'does not hold back writes afterwards');
+	$cluster->resume($other);
+};
+
+subtest "a client's own else branch" => sub {
+	$cluster->suspend_at($origin, 'rows_deleted');
+	$cluster->query($origin, q{SELECT paxos_txn('[]', '[]', '[{"op": "delete_prefix", "prefix": "z"}]')});
+	is($cluster->try($origin, "SET paxoskv.commit_timeout = '5s'; SELECT paxos_put('z1', 'x')")->{state}, '00000', 'is not an announcement');
+	$cluster->resume($origin);
 };
 
 for my $point ('rows_deleted', 'delete_uncommitted')
