@@ -6,8 +6,10 @@
 #include "postgres.h"
 
 #include "access/table.h"
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
+#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
 #include "pg_compat.h"
@@ -24,6 +26,9 @@
 #define LARGE_DELETE_ROWS 20000
 #define CHUNK_BYTES 2000
 #define PAUSE_MS 100
+/* paxosctl gives a node at least a second, and ten more after each message. */
+#define FIRST_REPORT_MS 500
+#define REPORT_MS 5000
 
 static bool is_large(const struct operation *operation)
 {
@@ -42,16 +47,22 @@ static bool is_large(const struct operation *operation)
 	return n_rows >= LARGE_DELETE_ROWS;
 }
 
-/* A shard that has forwarded the call gives up after paxoskv.commit_timeout of silence, and that would cancel the delete. */
-static void tell_remote_caller(void)
+void large_delete_report_progress(void)
 {
-	if (caller_is_remote())
-		ereport(INFO, (errmsg_internal("still running")));
+	static TimestampTz reported = 0;
+	TimestampTz begun = GetCurrentStatementStartTimestamp();
+	TimestampTz now = GetCurrentTimestamp();
+
+	if (!caller_is_remote() && !TimestampDifferenceExceeds(Max(begun, reported), now,
+														   reported < begun ? FIRST_REPORT_MS : REPORT_MS))
+		return;
+	reported = now;
+	ereport(INFO, (errmsg_internal(LARGE_DELETE_PROGRESS)));
 }
 
 static void wait_for_deleter(DeletePhase phase)
 {
-	tell_remote_caller();
+	large_delete_report_progress();
 	delete_board_wait(phase);
 }
 
@@ -87,7 +98,7 @@ bool large_delete_prepare(const Command *command, SubmitPreparatory submit)
 		wait_for_deleter(phase);
 	/* Other nodes may be a little slower, and their apply would wait for the difference. */
 	until_ms = clock_ms() + (clock_ms() - begun_ms) / 4;
-	for (; phase == DELETE_READY && request_time_left(until_ms) > 0; tell_remote_caller())
+	for (; phase == DELETE_READY && request_time_left(until_ms) > 0; large_delete_report_progress())
 		request_pause(Min(request_time_left(until_ms), PAUSE_MS), compat_wait_event("PaxoskvLargeDelete"));
 	return true;
 }

@@ -21,6 +21,7 @@
 #include "base/host_port.h"
 #include "store/catalog/caller.h"
 #include "store/client/command.h"
+#include "store/client/large_delete.h"
 #include "store/client/request.h"
 #include "store/client/watch_wait.h"
 #include "store/shards/link.h"
@@ -228,8 +229,13 @@ static int wait_for_socket(const Link *link, int events, uint64 deadline)
 	}
 }
 
-static void ignore_notice(void *argument, const char *message)
+/* A pending cancel must not raise its error inside libpq. */
+static void pass_on_progress(void *argument, const char *message)
 {
+	HOLD_INTERRUPTS();
+	if (strstr(message, LARGE_DELETE_PROGRESS) != NULL)
+		large_delete_report_progress();
+	RESUME_INTERRUPTS();
 }
 
 /* Later keywords override earlier ones, and the first "dbname" is expanded. */
@@ -297,7 +303,7 @@ static const char *open_link(Link *link, uint64 deadline)
 			return "the connection attempt timed out";
 		status = PQconnectPoll(link->connection);
 	}
-	(void) PQsetNoticeProcessor(link->connection, ignore_notice, NULL);
+	(void) PQsetNoticeProcessor(link->connection, pass_on_progress, NULL);
 	(void) PQsetnonblocking(link->connection, 1);
 	link->input = compat_create_wait_event_set(3);
 	AddWaitEventToSet(link->input, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);

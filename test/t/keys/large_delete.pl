@@ -56,7 +56,7 @@ for my $call ("paxos_clear('old')", "paxos_delete_prefix('k', 'old')", "paxos_de
 		$cluster->wait_until_suspended($origin);
 		is($cluster->query($origin, $count), $keys, 'the deleter applies the command, unseen until it commits');
 		$cluster->resume($origin);
-		is($session->await->{value}, $keys, 'the call returns the number of keys');
+		is($session->await->{rows}[-1], $keys, 'the call returns the number of keys');
 		is_left(0, 'they are gone');
 	};
 }
@@ -70,7 +70,7 @@ for ([ "paxos_put('k0', 'x', 'old')", 1 ], [ "paxos_delete_prefix('k80', 'old')"
 		my ($session) = delete_until('rows_deleted', "paxos_clear('old')");
 		$cluster->query($other, "SELECT $write");
 		$cluster->resume($origin);
-		is($session->await->{value}, $keys + $change, 'the result counts that write');
+		is($session->await->{rows}[-1], $keys + $change, 'the result counts that write');
 		is_left(0, 'no key is left');
 	};
 }
@@ -82,7 +82,7 @@ subtest 'watchers, quotas, history and request IDs' => sub {
 	my $call = "paxos_delete_prefix('k', 'old', 'once')";
 	my ($session) = delete_until('delete_uncommitted', $call);
 	$cluster->resume($origin);
-	is($session->await->{value}, $keys, 'the keys are deleted');
+	is($session->await->{rows}[-1], $keys, 'the keys are deleted');
 	my $watch = "SELECT string_agg(concat_ws(':', kind, key), ' ') FROM paxos_watch($seen, '%s', '0', 'old')";
 	is($cluster->query($origin, sprintf $watch, $_->[0]), $_->[1], "a watcher of '$_->[0]' gets $_->[1]")
 	  for [ m => 'idle' ], [ j => 'idle' ], [ '' => 'clear put:m' ], [ k1 => 'clear' ], [ k770 => 'delete:k770' ];
@@ -131,7 +131,7 @@ for my $point ('rows_deleted', 'delete_uncommitted')
 		load();
 		my ($session, $pid) = delete_until($point, "paxos_delete_prefix('k', 'old')");
 		$cluster->query($origin, "SELECT pg_terminate_backend($pid)");
-		is($session->await->{value}, $keys, 'apply deletes the keys itself');
+		is($session->await->{rows}[-1], $keys, 'apply deletes the keys itself');
 		$cluster->resume($origin);
 		is_left(0, 'they are gone');
 	};
