@@ -168,6 +168,9 @@ static void add_event(struct world *w, WatchHead head, const struct operation *o
 	head.value_length = (uint32) sizeof(value) + operation->value_length % VALUE_BYTES;
 	head.length =
 		(uint32) MAXALIGN(sizeof(head) + head.partition_length + head.key_length + head.value_length);
+	/* As in apply, a clear has no value, which would be the end of a range. */
+	if (head.kind == WATCH_CLEAR)
+		head.value_length = 0;
 	all->batch_length += head.length;
 	if (all->batch_length > sizeof(all->batch))
 		world_fail(w, "world", "a transaction has more events than there is room for");
