@@ -113,7 +113,9 @@ subtest 'memory' => sub {
 	my $client = $cluster->client(1);
 	my $pid = $client->ask('SELECT pg_backend_pid()')->{rows}[0];
 	is($client->ask(q{SELECT sum(length(value)) FROM paxos_watch(NULL, partition => 'wide')})->{rows}[0], 54_000_000, 'a listing of 54 MB');
-	cmp_ok((slurp_file("/proc/$pid/status") =~ /^VmHWM:\s*(\d+)/m)[0], '<', 54_000, 'takes less than that');
+	# The peak includes the shared buffers and the code that the process has touched.
+	my %kb = slurp_file("/proc/$pid/status") =~ /^(\w+):\s*(\d+) kB/mg;
+	cmp_ok($kb{VmHWM} - $kb{RssShmem} - $kb{RssFile}, '<', 20_000, 'takes less than 20 MB of private memory');
 
 	my $gets = q{(SELECT jsonb_agg('{"op": "get", "key": "1/1", "partition": "wide"}'::jsonb) FROM generate_series(1, 700))};
 	is($cluster->try(1, "BEGIN; SET LOCAL paxoskv.in_transaction = 'join'; SELECT paxos_txn('[]', $gets, '[]') IS NULL")->{state},
