@@ -107,7 +107,7 @@ static void run_transaction(void)
 		return;
 	}
 	injection_point("delete_uncommitted");
-	/* Apply takes an exit without DELETE_APPLIED for a rollback. */
+	/* If this process exited between the commit and DELETE_APPLIED, apply would assume a rollback. */
 	HOLD_INTERRUPTS();
 	worker_end_transaction();
 	delete_handover->commit_end = XactLastCommitEnd;

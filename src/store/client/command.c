@@ -439,7 +439,7 @@ static ClientResult run(Submission *submission)
 		if (submission->command.checked != NULL)
 			submission->stamp = checked_at;
 		request_check_admission(REQUEST_COMMAND, has_request_id);
-		/* That can take long enough for the stamp to become too old. */
+		/* Preparing a large delete can outlast the stamp, so the checks above are repeated afterwards. */
 		if (is_first && large_delete_prepare(&submission->command, command_submit_preparatory))
 			continue;
 		if (deadline == 0)

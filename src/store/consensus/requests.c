@@ -460,7 +460,10 @@ void requests_read_answered(ConsensusWorker *consensus, uint64 token, bool ok, u
 
 /* ---------------------------------------------------------------- all */
 
-/* F4: a cluster of one forms at its first command, or for loaded rows that expire.  Before that there is nothing to read. */
+/*
+ * F4: a single-node cluster is formed when it receives its first command, or immediately if a restored dump has TTLs or a history.
+ * Until then the log is empty, so reads need not wait.
+ */
 static void advance_unformed(ConsensusWorker *consensus)
 {
 	if (!formation_alone(&consensus->formation) || consensus->admission != ADMIT)
