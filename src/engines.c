@@ -7,21 +7,45 @@
 #include "postgres.h"
 
 #include "serving/term/replicator.h"
+#include "store/engine/controller.h"
 #include "store/engine/engine.h"
 #include "store/engine/hooks.h"
+#include "store/shared/settings.h"
+
+const Controller *controller = NULL;
 
 #ifdef WITHOUT_ENGINES
 
-const TableEngine *const table_engines[] = {NULL};
-const EngineHooks *const engine_hooks[] = {NULL};
-const Replicator *const replicator = NULL;
+const TableEngine *const *table_engines = (const TableEngine *const[]){NULL};
+const EngineHooks *const *engine_hooks = (const EngineHooks *const[]){NULL};
+const Replicator *replicator = NULL;
+
+void engines_choose(void)
+{
+	if (paxoskv_physical)
+		elog(ERROR, "this build of paxoskv has no physical mode");
+}
 
 #else
 
 #include "engines/engines.h"
 
-const TableEngine *const table_engines[] = {&multiwriter_engine, &logical_engine, NULL};
-const EngineHooks *const engine_hooks[] = {&multiwriter_hooks, &logical_hooks, NULL};
-const Replicator *const replicator = &logical_replicator;
+const TableEngine *const *table_engines = (const TableEngine *const[]){&multiwriter_engine, &logical_engine, NULL};
+const EngineHooks *const *engine_hooks = (const EngineHooks *const[]){&multiwriter_hooks, &logical_hooks, NULL};
+const Replicator *replicator = &logical_replicator;
+
+/* Physical mode replicates the whole server, so it takes the place of the other engines. */
+void engines_choose(void)
+{
+	static const TableEngine *const engines[] = {&physical_engine, NULL};
+	static const EngineHooks *const hooks[] = {&physical_hooks, NULL};
+
+	if (!paxoskv_physical)
+		return;
+	table_engines = engines;
+	engine_hooks = hooks;
+	replicator = &physical_replicator;
+	controller = &physical_controller;
+}
 
 #endif

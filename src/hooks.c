@@ -105,7 +105,11 @@ static void on_authentication(Port *port, int status)
 	if (status == STATUS_ERROR)
 		relay_client_rejected(port);
 	if (status != STATUS_OK)
+	{
+		foreach_hook (engine, login_failed)
+			engine->login_failed(port->user_name);
 		return;
+	}
 	shard_client_authenticated(port->application_name);
 	relay_client_authenticated(port);
 }
@@ -561,6 +565,9 @@ static void on_emit_log(ErrorData *error)
 
 void hooks_install(void)
 {
+	foreach_hook (engine, start_server)
+		engine->start_server();
+
 	next_shmem_request = shmem_request_hook;
 	shmem_request_hook = on_shmem_request;
 	next_shmem_startup = shmem_startup_hook;

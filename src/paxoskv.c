@@ -39,6 +39,7 @@ void _PG_init(void)
 	if (IsBinaryUpgrade)
 		return;
 	paxoskv_settings_check();
+	engines_choose();
 	hooks_install();
 	*find_rendezvous_variable(LOGIN_GUARD) = &node;
 	workers_register();

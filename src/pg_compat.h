@@ -384,4 +384,51 @@ static inline void compat_reindex_table(Oid table)
 #define compat_membership_options(grant) NIL
 #endif
 
+/* The parameters of walrcv_connect_fn between the connection string and the application's name. */
+#if PG_VERSION_NUM >= 170000
+#define COMPAT_CONNECT_PARAMETERS bool replication, bool logical, bool must_use_password
+#define COMPAT_CONNECT_ARGUMENTS replication, logical, must_use_password
+#elif PG_VERSION_NUM >= 160000
+#define COMPAT_CONNECT_PARAMETERS bool logical, bool must_use_password
+#define COMPAT_CONNECT_ARGUMENTS logical, must_use_password
+#else
+#define COMPAT_CONNECT_PARAMETERS bool logical
+#define COMPAT_CONNECT_ARGUMENTS logical
+#endif
+
+#if PG_VERSION_NUM >= 180000
+#define ProcessWalRcvInterrupts() CHECK_FOR_INTERRUPTS()
+#endif
+
+#if PG_VERSION_NUM < 170000
+#define PG_WAIT_BUFFERPIN PG_WAIT_BUFFER_PIN
+#endif
+
+/* Physical replication slots; for who includes replication/slot.h. */
+#if PG_VERSION_NUM >= 170000
+#define compat_create_slot(name) ReplicationSlotCreate(name, false, RS_PERSISTENT, false, false, false)
+#else
+#define compat_create_slot(name) ReplicationSlotCreate(name, false, RS_PERSISTENT, false)
+#endif
+#if PG_VERSION_NUM >= 180000
+#define compat_acquire_slot(name) ReplicationSlotAcquire(name, true, false)
+#else
+#define compat_acquire_slot(name) ReplicationSlotAcquire(name, true)
+#endif
+#if PG_VERSION_NUM >= 160000
+#define compat_slot_is_invalid(slot) ((slot)->data.invalidated != RS_INVAL_NONE)
+#else
+#define compat_slot_is_invalid(slot) ((slot)->data.invalidated_at != InvalidXLogRecPtr)
+#endif
+
+/* Takes a process off its queue of commits that wait for standbys. */
+#if PG_VERSION_NUM >= 160000
+#define compat_leave_commit_queue(process) dlist_delete_thoroughly(&(process)->syncRepLinks)
+#else
+#define compat_leave_commit_queue(process) SHMQueueDelete(&(process)->syncRepLinks)
+#endif
+
+/* Version 15's pg_rewind takes the timelines of both servers from their last checkpoints. */
+#define COMPAT_REWIND_GOES_BY_CHECKPOINT (PG_VERSION_NUM < 160000)
+
 #endif /* PAXOSKV_PG_COMPAT_H */

@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "serving/term/replicator.h"
+#include "store/engine/controller.h"
 #include "store/engine/engine.h"
 #include "store/engine/hooks.h"
 
@@ -18,5 +19,10 @@ extern bool multiwriter_has_released(void);
 extern const TableEngine logical_engine;
 extern const EngineHooks logical_hooks;
 extern const Replicator logical_replicator;
+
+extern const TableEngine physical_engine;
+extern const EngineHooks physical_hooks;
+extern const Replicator physical_replicator;
+extern const Controller physical_controller;
 
 #endif /* PAXOSKV_ENGINES_ENGINES_H */

@@ -76,7 +76,10 @@ void forget_early_memberships(void)
 
 bool is_in_relay_roles(const char *name)
 {
-	bool is_listed = role_matches_list(name, paxoskv_relay_roles);
+	/* U24: a standby can serve neither writes nor keys, so by default only superusers stay on it. */
+	bool is_listed = paxoskv_physical && paxoskv_relay_roles[0] == '\0'
+						 ? !superuser_arg(get_role_oid(name, true))
+						 : role_matches_list(name, paxoskv_relay_roles);
 
 	forget_early_memberships();
 	return is_listed;

@@ -30,6 +30,7 @@ typedef struct Dial
 {
 	Link *link;
 	const TermView *view;
+	List *options;      /* of the startup packet: names and values */
 	bool greets_client; /* otherwise there is none, or it has been greeted before */
 	bool is_rejected;   /* by the primary's pg_hba.conf */
 	char type;          /* of the last message received */
@@ -111,16 +112,15 @@ static void append_parameter(StringInfo packet, const char *name, const char *va
 }
 
 /* The minor versions of protocol 3 differ only in the cancel key, and the client gets this backend's. */
-static bool send_startup_packet(Link *link)
+static bool send_startup_packet(Link *link, const List *options)
 {
-	const List *options = MyProcPort != NULL ? MyProcPort->guc_options : NIL;
 	StringInfoData packet;
 
 	initStringInfo(&packet);
 	pq_sendint32(&packet, PG_PROTOCOL(3, 0));
 	append_parameter(&packet, RELAY_PARAMETER, RELAY_PROTOCOL);
 	append_parameter(&packet, "user", RELAY_ROLE);
-	append_parameter(&packet, "database", paxoskv_database);
+	append_parameter(&packet, "database", MyProcPort != NULL ? MyProcPort->database_name : paxoskv_database);
 	if (MyProcPort != NULL && MyProcPort->cmdline_options != NULL)
 		append_parameter(&packet, "options", MyProcPort->cmdline_options);
 	for (int i = 0; i + 1 < list_length(options); i += 2)
@@ -208,7 +208,7 @@ static bool answer_request(Dial *dial)
 /* Succeeds when the primary begins the exchange of proof.c. */
 static bool pass_hba(Dial *dial)
 {
-	if (!send_startup_packet(dial->link))
+	if (!send_startup_packet(dial->link, dial->options))
 		return false;
 	while (receive(dial))
 	{
@@ -381,10 +381,32 @@ static bool get_admitted(Dial *dial)
 
 bool dial_primary(Link *link, const TermView *view, const Claim *claim)
 {
-	Dial dial = {.link = link, .view = view, .greets_client = MyProcPort != NULL && !claim->resumes};
+	Dial dial = {.link = link,
+				 .view = view,
+				 .options = MyProcPort != NULL ? MyProcPort->guc_options : NIL,
+				 .greets_client = MyProcPort != NULL && !claim->resumes};
 
 	link->socket = PGINVALID_SOCKET;
 	if (get_admitted(&dial) && prove(&dial, claim) && receive_greeting(&dial))
+		return true;
+	link_close(link);
+	return false;
+}
+
+/* With replication=database, the relay role's line in pg_hba.conf applies to WAL senders too. */
+bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
+			   const char *request, bool is_replication)
+{
+	const Claim claim = {.role = "", .password_hash = "", .authn_id = "", .request = request, .config = config};
+	TermView view = {.primary_id = node_id};
+	Dial dial = {.link = link,
+				 .view = &view,
+				 .options = list_make4("application_name", psprintf("paxoskv node %d", paxoskv_node_id),
+									   "replication", is_replication ? "database" : "false")};
+
+	strlcpy(view.address, address, sizeof(view.address));
+	link->socket = PGINVALID_SOCKET;
+	if (get_admitted(&dial) && prove(&dial, &claim))
 		return true;
 	link_close(link);
 	return false;

@@ -21,5 +21,11 @@ extern bool dial_primary(Link *link, const TermView *view, const Claim *claim);
  * restore the session, which end with a Sync.  It closes the link if that fails.
  */
 extern bool dial_resume(Link *link, StringInfo messages);
+/*
+ * U9: connects to that node with a request for its engine, as a WAL sender or as a session in paxoskv.database.  The link must have its own
+ * await().  On success, the caller reads the server's greeting, or its refusal.
+ */
+extern bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
+					  const char *request, bool is_replication);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_DIAL_H */

@@ -82,29 +82,42 @@ void require_shared_role(const char *name, bool is_bootstrap_superuser)
 							"To stay on this node, connect with the option paxoskv.relay=off.")));
 }
 
-/* The system cache would fetch a long list of privileges from the TOAST table, which is fatal until the database is open. */
-static bool can_read_privileges_early(Oid database)
+/*
+ * Looks the client's database up before it is open.  The system cache would fetch a long list of privileges from the TOAST table, which is
+ * fatal until then, so *is_inline tells whether they can be read.
+ */
+static Oid find_database_early(bool *is_inline)
 {
 	Relation catalog = table_open(DatabaseRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
-	bool is_inline = false;
+	Oid database = InvalidOid;
 	HeapTuple tuple;
 
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		if (((Form_pg_database) GETSTRUCT(tuple))->oid == database)
-			is_inline = !HeapTupleHasExternal(tuple);
+	{
+		Form_pg_database row = (Form_pg_database) GETSTRUCT(tuple);
+
+		if (strcmp(NameStr(row->datname), MyProcPort->database_name) != 0)
+			continue;
+		database = row->oid;
+		*is_inline = !HeapTupleHasExternal(tuple);
+	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
-	return is_inline;
+	return database;
 }
 
 /* True if it is too early to tell.  PostgreSQL checks the privilege itself when it opens the database. */
 static bool may_connect(Oid role)
 {
-	Oid database = OidIsValid(MyDatabaseId) ? MyDatabaseId : paxos_shared->database_oid;
+	bool is_inline = true;
+	Oid database = OidIsValid(MyDatabaseId) ? MyDatabaseId : find_database_early(&is_inline);
 	AclResult result;
 
-	if (!OidIsValid(MyDatabaseId) && !can_read_privileges_early(database))
+	/* U21: a standby may not have replayed CREATE DATABASE yet. */
+	if (!OidIsValid(database))
+		return !paxoskv_physical;
+	if (!is_inline || (!OidIsValid(MyDatabaseId) && !paxoskv_physical && database != paxos_shared->database_oid))
 		return true;
 	result = compat_database_aclcheck(database, role, ACL_CONNECT);
 	forget_early_memberships();
@@ -157,6 +170,8 @@ static bool has_current_roles(void)
 
 	if (primary_active_term() != 0 || !may_have_cluster())
 		return true;
+	if (paxoskv_physical)
+		return replicator->catch_up(deadline);
 	if (!client_try_sync(deadline))
 		return false;
 	queued = engines_progress().received_slot;
@@ -266,8 +281,11 @@ static bool is_gate_needed(void)
 /* PostgreSQL has already used the roles by now, so a node that catches up with DDL only at this point was too late. */
 static bool was_rejected_by_current_roles(const Port *port)
 {
+	const char *verifier = hash_password(port->user_name);
+
 	return get_role_oid(port->user_name, true) == BOOTSTRAP_SUPERUSERID ||
-		   (has_current_roles() && engines_progress().ddl_time < MyStartTimestamp);
+		   (has_current_roles() && engines_progress().ddl_time < MyStartTimestamp &&
+			strcmp(verifier, hash_password(port->user_name)) == 0);
 }
 
 static bool is_rejected_by_hba(const Port *port)

@@ -49,6 +49,8 @@ bool link_term_has_ended(const Link *link)
 
 static bool await(Link *link)
 {
+	if (link->await != NULL)
+		return link->await(link);
 	for (;;)
 	{
 		long left = request_time_left(link->deadline);

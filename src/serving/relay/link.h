@@ -20,6 +20,8 @@ typedef struct Link
 	uint64 term;      /* waits fail once this term has ended, */
 	uint64 deadline;  /* or at this time, by clock_ms() */
 	uint32 live_node; /* if set, waits briefly outlast the term while this node is live */
+	/* If set, this replaces the waits above, for a process that has no session.  It waits for "awaited", or calls link_fail(). */
+	bool (*await)(struct Link *link);
 	struct socket_address address;
 	pgsocket socket;
 	SSL *ssl;    /* NULL for plaintext */

@@ -13,6 +13,7 @@
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
+#include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "serving/term/replicator.h"
@@ -123,6 +124,10 @@ static void route_to_primary(void)
 		const char *reason = "The cluster has no primary, or this node cannot reach a majority.";
 		long pause_ms = POLL_MS;
 
+		if (pg_atomic_read_u32(&primary_board->is_retiring) != 0)
+			gate_refuse("It is about to restart as a standby.");
+		/* U4: on a standby, the snapshot would hold up replay, and with it an election. */
+		InvalidateCatalogSnapshot();
 		if (is_other_member(view.primary_id))
 		{
 			reason = try_relay(&view, pg_atomic_read_u32(&paxos_shared->admission) == ADMIT &&
@@ -158,6 +163,9 @@ static void stay_on_this_node(bool is_application)
 {
 	bool may_write;
 
+	/* A standby is read-only as it is, and the session may write once that has been promoted. */
+	if (paxoskv_physical && (!is_application || RecoveryInProgress()))
+		return;
 	/* A transfer that is draining the writers may yet be given up, and the session must not stay read-only then. */
 	while (is_application && primary_active_term() != 0 && !term_bind_session())
 		term_wait_for_change();
@@ -173,7 +181,7 @@ static void stay_on_this_node(bool is_application)
 static void route(void)
 {
 	/* The primary checks a relayed session's role itself. */
-	if (!paxoskv_relay || !is_in_relay_roles(MyProcPort->user_name))
+	if (!paxoskv_physical && (!paxoskv_relay || !is_in_relay_roles(MyProcPort->user_name)))
 		gate_check_role();
 	if (!paxoskv_relay)
 		stay_on_this_node(is_in_relay_roles(MyProcPort->user_name));
@@ -190,17 +198,18 @@ static void route(void)
 
 static bool is_routable(const Port *port)
 {
-	return !am_walsender && strcmp(port->database_name, paxoskv_database) == 0 && !RecoveryInProgress();
+	return !am_walsender &&
+		   (paxoskv_physical || (strcmp(port->database_name, paxoskv_database) == 0 && !RecoveryInProgress()));
 }
 
 void relay_client_authenticated(Port *port)
 {
-	if (strcmp(port->user_name, RELAY_ROLE) == 0)
-		remote_admit(port);
-	else if (is_routable(port))
-		gate_begin(port, true);
-	else
+	bool is_relay = strcmp(port->user_name, RELAY_ROLE) == 0;
+
+	if (is_relay ? !remote_admit(port) : !is_routable(port))
 		return;
+	if (!is_relay)
+		gate_begin(port, true);
 	gate_note_role(port);
 	is_logging_in = true;
 }

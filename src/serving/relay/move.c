@@ -370,6 +370,12 @@ static uint32 move_on(ForwardEnd cause)
 	if (backend.socket != PGINVALID_SOCKET && cause == FORWARD_TERM_ENDED && !talk.backend.is_parked)
 		link_abort(&backend);
 	link_close(&backend);
+	/* U23: the restart would end the connection anyway, and then perhaps within a transaction. */
+	if (pg_atomic_read_u32(&primary_board->is_retiring) != 0)
+	{
+		move.is_in_doubt = talk.request.has_begun && !talk.backend.is_parked;
+		end_session(&move, "This node was the primary, and is about to restart as a standby.");
+	}
 	if (cause != FORWARD_AT_REST)
 		resolve(&move);
 	saved_state_discard_unconfirmed();

@@ -37,6 +37,7 @@
 #define CLAIM_TAKES_REPORTS 1
 #define CLAIM_RESUMES 2
 #define CLAIM_IS_EARLY 4
+#define CLAIM_HAS_REQUEST 8
 
 /* The first byte of what is signed, so that one step's signature is not valid in another. */
 typedef enum Step
@@ -122,13 +123,16 @@ static bool bind_to_channel(Exchange *exchange)
 	return true;
 }
 
-static bool begin_exchange(Exchange *exchange)
+static bool begin_exchange(Exchange *exchange, const struct paxos_config *config)
 {
 	paxoskv_settings_tls(&exchange->tls);
 	exchange->tls.passphrase = paxoskv_settings_run_passphrase_command;
 	if (exchange->tls.mode != TLS_OFF)
 		exchange->flags = HELLO_HAS_CERTIFICATE | (exchange->tls.ca_file[0] != '\0' ? HELLO_VERIFIES : 0);
-	client_copy_members(&exchange->members);
+	if (config != NULL)
+		exchange->members.config = *config;
+	else
+		client_copy_members(&exchange->members);
 	initStringInfo(&exchange->transcript);
 	appendStringInfoString(&exchange->transcript, RELAY_PARAMETER RELAY_PROTOCOL);
 	appendBinaryStringInfo(&exchange->transcript, (char *) &exchange->members.config.cluster_id,
@@ -350,10 +354,13 @@ bool proof_send_claim(Channel *channel, uint32 primary_id, const Claim *claim)
 	pq_sendbyte(&payload, claim->auth_method);
 	appendStringInfo(&payload, "%s%c%s%c%s%c", claim->role, 0, claim->password_hash, 0, claim->authn_id, 0);
 	pq_sendbyte(&payload, CLAIM_TAKES_REPORTS | (claim->resumes ? CLAIM_RESUMES : 0) |
-							  (claim->is_early ? CLAIM_IS_EARLY : 0));
-	pq_sendint32(&payload, compat_my_procno());
+							  (claim->is_early ? CLAIM_IS_EARLY : 0) |
+							  (claim->request != NULL ? CLAIM_HAS_REQUEST : 0));
+	pq_sendint32(&payload, claim->request != NULL ? 0 : compat_my_procno());
 	pq_sendint32(&payload, MyProcPid);
-	is_good = begin_exchange(exchange) && receive_hello(exchange) && send_hello(exchange) &&
+	if (claim->request != NULL)
+		pq_sendbytes(&payload, claim->request, (int) strlen(claim->request) + 1);
+	is_good = begin_exchange(exchange, claim->config) && receive_hello(exchange) && send_hello(exchange) &&
 			  check_credentials(exchange) && send_signed(exchange, STEP_SECONDARY, &empty) &&
 			  receive_signed(exchange, STEP_PRIMARY, &empty) && send_signed(exchange, STEP_CLAIM, &payload);
 	end_exchange(exchange);
@@ -371,7 +378,7 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	exchange->channel = channel;
 	exchange->is_primary = true;
 	initStringInfo(&empty);
-	is_good = begin_exchange(exchange) && send_hello(exchange) && receive_hello(exchange) &&
+	is_good = begin_exchange(exchange, NULL) && send_hello(exchange) && receive_hello(exchange) &&
 			  check_credentials(exchange) && receive_signed(exchange, STEP_SECONDARY, &payload) &&
 			  send_signed(exchange, STEP_PRIMARY, &empty) && receive_signed(exchange, STEP_CLAIM, &payload);
 	claim->node_id = exchange->peer_id;
@@ -389,5 +396,6 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	claim->is_early = claim->resumes && (flags & CLAIM_IS_EARLY) != 0;
 	claim->procno = pq_getmsgint(&payload, 4);
 	claim->pid = payload.cursor < payload.len ? pq_getmsgint(&payload, 4) : 0;
+	claim->request = (flags & CLAIM_HAS_REQUEST) != 0 ? pq_getmsgrawstring(&payload) : NULL;
 	return true;
 }

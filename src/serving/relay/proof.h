@@ -11,6 +11,7 @@
 #include "lib/stringinfo.h"
 
 #include "libs/command/conversation.h"
+#include "paxos/paxos.h"
 
 /* The startup parameter that marks a connection as a relay's, and its value.  It must be the first one. */
 #define RELAY_PARAMETER "paxoskv.relay_protocol"
@@ -30,6 +31,9 @@ typedef struct Claim
 	const char *authn_id;        /* the authenticated identity, or "" */
 	bool resumes;                /* the session has run at another primary, and its state follows the login */
 	bool is_early;               /* that primary still has the term, so the login is not bound to one yet */
+	/* U9: if this is set, the node logs in for its engine, and nothing above applies.  See Replicator.admit_peer. */
+	const char *request;
+	const struct paxos_config *config; /* for the sender of such a request, which may have no shared memory */
 	/* These are only set for the receiver. */
 	uint32 node_id;
 	uint32 procno; /* of the relay */

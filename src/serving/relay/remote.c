@@ -25,6 +25,7 @@
 #include "serving/relay/remote.h"
 #include "serving/guard/relay_role.h"
 #include "serving/session/session.h"
+#include "serving/term/replicator.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -62,13 +63,13 @@ static Claim *authenticate_secondary(Port *port)
 	const List *options = port->guc_options;
 
 	if (list_length(options) < 2 || strcmp(linitial(options), RELAY_PARAMETER) != 0 ||
-		strcmp(lsecond(options), RELAY_PROTOCOL) != 0 || am_walsender ||
-		strcmp(port->database_name, paxoskv_database) != 0)
+		strcmp(lsecond(options), RELAY_PROTOCOL) != 0 ||
+		(!paxoskv_physical && (am_walsender || strcmp(port->database_name, paxoskv_database) != 0)))
 		ereport(FATAL,
 				(errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
 				 errmsg("role \"%s\" is reserved for relaying sessions to paxoskv.database", RELAY_ROLE)));
 	/* The exchange reads the node's credentials, which nobody should be able to cause where the relay is not in use. */
-	if (paxoskv_relay_roles[0] == '\0')
+	if (paxoskv_relay_roles[0] == '\0' && !paxoskv_physical)
 		ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
 						errmsg("no role is in paxoskv.relay_roles on the primary, node %d", paxoskv_node_id),
 						errhint("Give paxoskv.relay_roles the same value on all nodes.")));
@@ -93,7 +94,8 @@ static void bind_to_term(const Claim *claim, uint64 term)
 	primary_follow_term(true);
 	while (primary_active_term() != term || !term_bind_movable_session())
 	{
-		if (pg_atomic_read_u64(&primary_board->term) > term || request_time_left(deadline) == 0)
+		if (pg_atomic_read_u64(&primary_board->term) > term ||
+			pg_atomic_read_u32(&primary_board->is_retiring) != 0 || request_time_left(deadline) == 0)
 			ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
 							errmsg("node %d is not serving as the primary", paxoskv_node_id)));
 		term_sleep(request_time_left(deadline));
@@ -118,16 +120,23 @@ static void check_claim(const Claim *claim)
 				 errdetail_log("The password that the relaying node has accepted is not the current one.")));
 }
 
-void remote_admit(Port *port)
+bool remote_admit(Port *port)
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
 	Claim *claim = authenticate_secondary(port);
 
 	MemoryContextSwitchTo(context);
+	if (claim->request != NULL && paxoskv_physical)
+	{
+		replicator->admit_peer(port, claim->node_id, claim->request);
+		return false;
+	}
+	if (am_walsender)
+		ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("cannot relay a replication connection")));
 	if (claim->term == PROBE_TERM)
 	{
 		prober_admit(port);
-		return;
+		return true;
 	}
 	if (!claim->is_early)
 		bind_to_term(claim, claim->term);
@@ -138,6 +147,7 @@ void remote_admit(Port *port)
 	compat_set_authenticated_identity(port, claim->authn_id[0] != '\0' ? claim->authn_id : NULL,
 									  (UserAuth) Min(claim->auth_method, USER_AUTH_LAST));
 	received_claim = claim;
+	return true;
 }
 
 /* ---------------------------------------------------------------- the session */

@@ -26,6 +26,7 @@
 #include "store/client/command.h"
 #include "store/client/request.h"
 #include "serving/session/effects.h"
+#include "serving/term/replicator.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 
@@ -83,7 +84,10 @@ void session_mark(void)
 {
 	if (session_status.ticket == 0 || marked_ms != 0 || term_of_session() == 0 || proc_exit_inprogress)
 		return;
-	submit_mark();
+	if (replicator->mark != NULL)
+		replicator->mark(++last_mark);
+	else
+		submit_mark();
 	marked_ms = clock_ms();
 }
 

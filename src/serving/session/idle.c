@@ -85,7 +85,7 @@ static bool linger(void)
 
 static bool is_own_term_draining(void)
 {
-	return is_draining() && primary_active_term() == term_of_session();
+	return is_draining() && term_lasts(term_of_session());
 }
 
 static void await_end_of_drain(void)

@@ -265,7 +265,7 @@ static bool send_instead(const StringInfoData *error)
 
 bool tracking_has_term_ended(void)
 {
-	return term_of_session() != 0 && primary_active_term() != term_of_session() &&
+	return term_of_session() != 0 && !term_lasts(term_of_session()) &&
 		   pg_atomic_read_u64(&primary_board->term) != 0;
 }
 

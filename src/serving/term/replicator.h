@@ -15,6 +15,7 @@
 #include "lib/stringinfo.h"
 
 #include "serving/term/report.h"
+#include "store/client/port.h"
 #include "store/engine/engine.h"
 
 /* The term keeper runs each of these in a transaction. */
@@ -47,6 +48,17 @@ typedef struct Replicator
 	/* Whether there are any to save, or else whether they have changed since the last time.  This needs no transaction. */
 	bool (*has_draws)(bool only_changes);
 
+	/* ---- Physical mode has these in place of the log's keys and the term keeper.  They are NULL otherwise. */
+
+	/* Waits until this node has replayed all that the primary has committed so far.  Returns false if it cannot, in time. */
+	bool (*catch_up)(uint64 deadline);
+	/* M42: makes a mark of this session durable. */
+	void (*mark)(uint64 mark);
+	/* Another node has proved its identity, and logs in for the engine's own purposes.  Raises FATAL, or sets the session's role. */
+	void (*admit_peer)(Port *port, uint32 node_id, const char *request);
+	/* paxos_transfer_primary().  Returns the new term. */
+	uint64 (*transfer)(uint32 node_id);
+
 	/* ---- The term keeper calls these. */
 
 	/* On every turn, outside a transaction.  "heard_ms" is when it last heard of the primary, by boot_clock_ms(). */
@@ -65,6 +77,6 @@ typedef struct Replicator
 } Replicator;
 
 /* Defined in src/engines.c.  It is NULL in a library without engines, where there is never a term. */
-extern const Replicator *const replicator;
+extern const Replicator *replicator;
 
 #endif /* PAXOSKV_SERVING_TERM_REPLICATOR_H */

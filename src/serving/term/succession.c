@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "commands/sequence.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -13,6 +14,7 @@
 #include "store/client/request.h"
 #include "libs/command/preference.h"
 #include "serving/term/majors.h"
+#include "serving/term/replicator.h"
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
@@ -437,9 +439,14 @@ Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
 {
 	client_require_preloaded();
 	client_require_database();
-	client_check_may_write("paxos_transfer_primary()");
+	/* In physical mode a standby can ask for a transfer too, although its transactions are read-only. */
+	if (paxoskv_physical && RecoveryInProgress())
+		client_check_session_may_write("paxos_transfer_primary()");
+	else
+		client_check_may_write("paxos_transfer_primary()");
 	if (PG_ARGISNULL(0))
 		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 						errmsg("parameter \"%s\" must not be null", "node_id")));
-	PG_RETURN_INT64((int64) succession_transfer((uint32) PG_GETARG_INT32(0)));
+	PG_RETURN_INT64((int64) (paxoskv_physical ? replicator->transfer
+											  : succession_transfer)((uint32) PG_GETARG_INT32(0)));
 }

@@ -102,13 +102,27 @@ void term_leave(void)
 	unbind(0, (Datum) 0);
 }
 
+bool term_lasts(uint64 term)
+{
+	return (paxoskv_physical ? pg_atomic_read_u64(&primary_board->claimed_term) : primary_active_term()) == term;
+}
+
+static pg_noinline bool await_lease(void)
+{
+	uint64 deadline = request_deadline();
+
+	while (primary_active_term() != session_term && term_lasts(session_term) && request_time_left(deadline) > 0)
+		term_sleep(POLL_MS);
+	return primary_active_term() == session_term;
+}
+
 void term_check_session(void)
 {
 	if (session_term == 0)
 		return;
 	if (pg_atomic_read_u32(&primary_own_backend()->phase) == SESSION_SPARED)
 		(void) pg_atomic_exchange_u32(&primary_own_backend()->phase, SESSION_BUSY);
-	if (primary_active_term() == session_term)
+	if (primary_active_term() == session_term || await_lease())
 		return;
 	/* The last schema is no longer replicated, and this node's copy is as good as any. */
 	if (pg_atomic_read_u64(&primary_board->term) == 0)
@@ -424,7 +438,7 @@ bool term_node_has_fact(uint32 node_id, NodeFact fact, const char *value)
 	return published != NULL && strcmp(published, value) == 0;
 }
 
-static char *own_sql_address(void)
+char *term_own_sql_address(void)
 {
 	MembersView *view = palloc(sizeof(MembersView));
 
@@ -450,7 +464,7 @@ char *term_describe_node(void)
 {
 	bool is_stopped = primary_cannot_replay();
 
-	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION "\nrounds\n%s", own_sql_address(),
+	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION "\nrounds\n%s", term_own_sql_address(),
 					is_stopped ? "stopped" : "ok", PG_MAJORVERSION_NUM, catalog_locale(),
 					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)),
 					primary_read_replay_error()[0] != '\0' ? "failing" : "working");

@@ -23,7 +23,9 @@ extern uint64 term_of_session(void);
 extern void term_leave(void);
 /* For the caller of a transfer, which must not wait for it.  A session that was bound at login still ends if it cannot move. */
 extern void term_unbind_session(void);
-/* Raises FATAL if the session is bound to a term that has ended.  Cheap enough to call for each statement. */
+/* Whether this node still holds that term.  In physical mode a lease that has lapsed can be renewed, so that alone does not end it (U13). */
+extern bool term_lasts(uint64 term);
+/* Raises FATAL if the session is bound to a term that has ended, or whose lease is not renewed in time.  Cheap enough to call for each statement. */
 extern void term_check_session(void);
 
 /*
@@ -86,6 +88,8 @@ typedef enum NodeFact
 /* Returns that line of the node's key, or NULL if the node has not published one. */
 extern char *term_node_fact(uint32 node_id, NodeFact fact);
 extern bool term_node_has_fact(uint32 node_id, NodeFact fact, const char *value);
+/* Returns "host:port", or "" if that is not known yet. */
+extern char *term_own_sql_address(void);
 /* Returns the value that this node should publish. */
 extern char *term_describe_node(void);
 

@@ -8,6 +8,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xlog.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "utils/builtins.h"
@@ -19,6 +20,7 @@
 #include "store/api/admin_functions.h"
 #include "store/api/result.h"
 #include "store/catalog/store_tables.h"
+#include "store/engine/controller.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 
@@ -135,7 +137,11 @@ static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedS
 static uint64 replay_lag(void)
 {
 	EngineProgress progress = engines_progress();
+	AppliedState state;
 
+	/* A standby's tables show how far its WAL has carried the log. */
+	if (controller != NULL && RecoveryInProgress() && read_applied_state(&state))
+		progress = (EngineProgress){.received_slot = pg_atomic_read_u64(&paxos_shared->chosen_slot), .replayed_slot = state.applied_slot};
 	if (pg_atomic_read_u64(&primary_board->active_term) != 0 ||
 		progress.received_slot <= progress.replayed_slot)
 		return 0;
@@ -147,6 +153,8 @@ static void add_primary_mode(RowBuilder *row)
 {
 	TermView view = primary_board != NULL ? primary_read_view() : (TermView){0};
 
+	if (controller != NULL)
+		view.primary_id = controller->read_term(&view.term);
 	row_add_int32_or_null(row, view.primary_id);
 	row_add_int64_or_null(row, view.term);
 	if (view.term == 0)

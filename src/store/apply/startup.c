@@ -21,6 +21,7 @@
 #include "store/engine/engine.h"
 #include "store/engine/table_support.h"
 #include "store/shared/expiry_board.h"
+#include "store/shared/settings.h"
 #include "store/shared/watch.h"
 #include "store/shared/workers.h"
 
@@ -59,6 +60,15 @@ static void read_shard(ApplyWorker *apply)
 	MemoryContextSwitchTo(context);
 }
 
+/* D3: in physical mode the tables follow whichever node's log, but the slots of another cluster would mean nothing in it. */
+static void check_cluster(ApplyWorker *apply, const ApplyState *state)
+{
+	if (paxoskv_physical && state->stored && apply_load_config(apply) &&
+		!paxos_id_equal(&state->config.cluster_id, &apply->config.cluster_id))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("the keys in database \"%s\" belong to another cluster", paxoskv_database)));
+}
+
 static void read_state(ApplyWorker *apply)
 {
 	ApplyState state;
@@ -70,6 +80,7 @@ static void read_state(ApplyWorker *apply)
 	if (store_read_state(&state))
 		log_place_read(&state.store_id, &apply->log_place);
 	SPI_finish();
+	check_cluster(apply, &state);
 	(void) table_support_publish();
 	applied_term_start(state.applied);
 	foreach_engine (engine, start)

@@ -9,6 +9,7 @@
 #include "store/apply/term.h"
 #include "store/catalog/kv_lookup.h"
 #include "libs/command/members.h"
+#include "store/engine/controller.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
@@ -32,6 +33,8 @@ static void note_mark(const struct operation *operation)
 
 bool applied_term_note_key(const struct operation *operation)
 {
+	if (is_own_key_with_prefix(operation, CONTROLLER_KEY_PREFIX))
+		return true;
 	if (!is_own_key_with_prefix(operation, PRIMARY_KEY_PREFIX))
 		return false;
 	if (operation->value_length > 0 && is_own_key_with_prefix(operation, PRIMARY_KEY_MARK))
@@ -99,7 +102,8 @@ static TermView read_view(void)
 
 void applied_term_read(void)
 {
-	if (!batch.keys_changed)
+	/* In physical mode the term is not in the keys. */
+	if (!batch.keys_changed || controller != NULL)
 		return;
 	batch.view = read_view();
 	batch.has_view = true;
@@ -115,7 +119,7 @@ void applied_term_read_all(void)
 
 void applied_term_start(uint64 applied)
 {
-	if (applied == pg_atomic_read_u64(&paxos_shared->applied_slot))
+	if (controller != NULL || applied == pg_atomic_read_u64(&paxos_shared->applied_slot))
 		return;
 	tickets_note_gap();
 	/* The slots that were never published may have changed the term, on which early commits rely (M45). */

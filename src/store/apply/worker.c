@@ -337,6 +337,12 @@ static bool prepare_segments(ApplyWorker *apply)
 	char directory[MAXPGPATH];
 	bool more;
 
+	/* In physical mode the WAL keeper does this, because it also runs on a standby. */
+	if (paxoskv_physical)
+	{
+		apply->prepared = true;
+		return false;
+	}
 	if (log_bytes == 0 || (apply->prepared && apply->prepared_at_log_bytes == log_bytes))
 		return false;
 	paxoskv_settings_log_directory(directory);

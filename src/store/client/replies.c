@@ -131,6 +131,19 @@ void replies_send(char type, const char *body, size_t length)
 	(void) next_methods->putmessage(type, body, length);
 }
 
+void replies_send_last(char type, const char *body, size_t length)
+{
+	const PQcommMethods *server = next_methods != NULL ? next_methods : PqCommMethods;
+	const PQcommMethods *current = PqCommMethods;
+
+	/* The server's function for this goes through the table again. */
+	PqCommMethods = server;
+	server->putmessage_noblock(type, body, length);
+	(void) server->flush_if_writable();
+	PqCommMethods = current;
+	(void) shutdown(MyProcPort->sock, SHUT_WR);
+}
+
 /* ---------------------------------------------------------------- waiting for the client */
 
 /* The buffer is private to the server, which only ever fills it from the socket of MyProcPort. */

@@ -37,6 +37,8 @@ extern void replies_set_override(ReplyFilter filter);
 extern void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), void (*after_flush)(void));
 /* Sends a message that none of them sees. */
 extern void replies_send(char type, const char *body, size_t length);
+/* Likewise, but never waits, and then shuts the connection down. */
+extern void replies_send_last(char type, const char *body, size_t length);
 
 /*
  * For the listener, after ReadyForQuery: flushes it and sleeps as the idle server would.  False if the latch was set or the timeout has

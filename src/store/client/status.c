@@ -17,7 +17,7 @@ bool client_preloaded(void)
 static void describe_missing_worker(NodeStatus *status)
 {
 	bool no_consensus = pg_atomic_read_u32(&paxos_shared->consensus_procno) == (uint32) NO_PROC;
-	bool no_apply = pg_atomic_read_u32(&paxos_shared->apply_procno) == (uint32) NO_PROC;
+	bool no_apply = pg_atomic_read_u32(&paxos_shared->apply_procno) == (uint32) NO_PROC && !RecoveryInProgress();
 
 	if (!no_consensus && !no_apply)
 		return;
@@ -54,11 +54,11 @@ void client_status(NodeStatus *status)
 	status->commands = pg_atomic_read_u64(&shared->commands);
 	status->syncs = pg_atomic_read_u64(&shared->syncs);
 	for (int i = 0; i < status->n_nodes; i++)
-		if (status->nodes[i].self)
+		if (status->nodes[i].self && !paxoskv_physical)
 			status->nodes[i].applied_slot = status->applied_slot;
 	if (status->detail[0] == '\0')
 		describe_missing_worker(status);
-	if (RecoveryInProgress())
+	if (RecoveryInProgress() && !paxoskv_physical)
 	{
 		strlcpy(status->role, "dormant", sizeof(status->role));
 		strlcpy(status->detail, "This server is a standby; its workers start when it is promoted.",

@@ -191,6 +191,11 @@ static void reserve_name(void)
 
 void two_phase_check(void)
 {
+	if (paxoskv_physical)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot write keys and rows in one transaction in physical mode"),
+						errdetail("Keys and rows are replicated separately. Nothing was changed."),
+						errhint("Write the keys in a separate transaction.")));
 	if (max_prepared_xacts > 0)
 		return;
 	ereport(ERROR,

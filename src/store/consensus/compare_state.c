@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "postmaster/bgworker.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
@@ -383,7 +384,8 @@ static void start_recount(ConsensusWorker *consensus)
 	uint64 slot;
 	bool waits;
 
-	if (consensus->exchange->counting != 0 || consensus->now_ms < consensus->exchange->retry_ms)
+	if (consensus->exchange->counting != 0 || consensus->now_ms < consensus->exchange->retry_ms ||
+		RecoveryInProgress())
 		return;
 	waits = someone_waits(consensus, &slot);
 	if (!waits && !is_recount_due(consensus))

@@ -27,6 +27,7 @@
  *	 credentials.c		the secret that the nodes share, and this one's certificate
  *	 dormant.c			a node that can't take part
  *	 snapshot.c			tables on their way (T5; consensus/snapshot.h has its other files)
+ *	 control.c			in physical mode, the control state in place of the tables (U1, U25)
  *	 status.c			what everybody else may see
  *	 restore_state.c	whether the cluster is waiting for a restore
  *	 report.c			what the server's log is told of the cluster
@@ -57,6 +58,7 @@
 #include "base/log_limit.h"
 #include "libs/transport/coalesce.h"
 #include "libs/transport/transport.h"
+#include "store/engine/controller.h"
 #include "store/shared/feed.h"
 #include "store/shared/shmem.h"
 #include "libs/command/policy.h"
@@ -166,6 +168,7 @@ typedef struct ConsensusWorker
 	struct Receiver *receiver;
 	int n_failed_snapshots; /* received since the last success, not counting sources that were busy */
 	struct Sender *sender;
+	struct ControlHost *control;
 } ConsensusWorker;
 
 /* ---- consensus/support.c */
@@ -477,6 +480,27 @@ extern void snapshot_stream_open(void *consensus, enum transport_stream which, u
 extern bool snapshot_stream_bytes(void *consensus, enum transport_stream which, const uint8 *bytes,
 								  uint32 length);
 extern void snapshot_stream_end(void *consensus, enum transport_stream which, const char *reason);
+
+/* ---- consensus/control.c, only in physical mode */
+
+/* Loads the saved state.  A cluster that has just formed has none, and gets its first one from control_begin(). */
+extern void control_start(ConsensusWorker *consensus);
+extern void control_begin(ConsensusWorker *consensus, const struct paxos_config *config);
+/* The last slot that has been folded, and that of the saved state. */
+extern uint64 control_folded(const ConsensusWorker *consensus);
+extern uint64 control_saved(const ConsensusWorker *consensus);
+/* The configuration of the state that this life has loaded.  It has no members if there was none. */
+extern const struct paxos_config *control_saved_config(const ConsensusWorker *consensus);
+/* Folds what has been chosen, and proposes the next command. */
+extern void control_pump(ConsensusWorker *consensus);
+extern void control_resolved(ConsensusWorker *consensus, uint64 number, uint64 slot);
+extern void control_step(ConsensusWorker *consensus);
+extern uint64 control_next_deadline(const ConsensusWorker *consensus);
+/* These take the place of snapshot_stream_open() and its relatives. */
+extern void control_stream_open(void *consensus, enum transport_stream which, uint32 node_id);
+extern bool control_stream_bytes(void *consensus, enum transport_stream which, const uint8 *bytes,
+								 uint32 length);
+extern void control_stream_end(void *consensus, enum transport_stream which, const char *reason);
 
 /* ---- consensus/trim.c */
 

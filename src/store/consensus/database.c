@@ -13,6 +13,8 @@ uint64 database_applied(ConsensusWorker *consensus)
 	ApplyReport *report = &paxos_shared->report;
 	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
 
+	if (controller != NULL)
+		return control_folded(consensus);
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	if (config != NULL && !report->has_state && report->base_known && base_fits(&report->base, &config->base))
 		applied = Max(applied, config->base.slot);
@@ -171,7 +173,8 @@ void database_check(ConsensusWorker *consensus)
 	clone_adopt_if_signaled(consensus);
 	applied = database_applied(consensus);
 	LWLockAcquire(shared->status_lock, LW_SHARED);
-	ready = report->database == DATABASE_READY;
+	/* U24: in physical mode the tables belong to no single log. */
+	ready = controller == NULL && report->database == DATABASE_READY;
 	replaced = is_to_be_replaced(consensus);
 	foreign = ready && report->has_state && !replaced &&
 			  !paxos_id_equal(&report->store_id, &consensus->state.store_id);

@@ -74,6 +74,8 @@ static void on_event(ConsensusWorker *consensus, const struct paxos_event *event
 			consensus->last_number = 0;
 			break;
 		case PAXOS_EVENT_RESOLVED:
+			if (controller != NULL)
+				control_resolved(consensus, event->number, event->slot);
 			requests_resolved(consensus, event->number, event->slot, event->ok,
 							  paxos_may_be_void(consensus->core));
 			break;

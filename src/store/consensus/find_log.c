@@ -133,7 +133,7 @@ void find_log(ConsensusWorker *consensus)
 	struct paxos_id store_id;
 	LogPlace place;
 
-	if (plog_is_there(consensus->log_directory, file_ops_posix()) ||
+	if (controller != NULL || plog_is_there(consensus->log_directory, file_ops_posix()) ||
 		!database_follows(consensus, &store_id, &place))
 		return;
 	if (place.upgraded && plog_is_there(place.directory, file_ops_posix()))

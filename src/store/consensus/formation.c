@@ -41,8 +41,9 @@ static void take_base(ConsensusWorker *consensus)
 	bool restored;
 
 	LWLockAcquire(shared->status_lock, LW_SHARED);
-	known = shared->report.database == DATABASE_READY && shared->report.base_known &&
-			shared->report.base_loads == shared->loads;
+	/* In physical mode apply starts only after the first election, so the cluster begins without keys. */
+	known = controller != NULL || (shared->report.database == DATABASE_READY && shared->report.base_known &&
+								   shared->report.base_loads == shared->loads);
 	base = shared->report.base;
 	restored = base.slot > 0 || shared->loads > shared->drops; /* a dump may have no keys */
 	LWLockRelease(shared->status_lock);
@@ -146,10 +147,11 @@ static bool begin_behind_base(ConsensusWorker *consensus, const struct paxos_con
  * C4: a node that ended between its table's commit and its metadata has applied the stop sign that it would wait for: the table
  * says which epoch there is.
  */
-static struct paxos_config latest_config(const struct paxos_config *config)
+static struct paxos_config latest_config(ConsensusWorker *consensus, const struct paxos_config *config)
 {
 	struct paxos_config latest = *config;
-	const struct paxos_config *table = &paxos_shared->members.table_config;
+	const struct paxos_config *table =
+		controller != NULL ? control_saved_config(consensus) : &paxos_shared->members.table_config;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	if (table->n_members > 0 && table->epoch > config->epoch &&
@@ -163,9 +165,9 @@ static struct paxos_config latest_config(const struct paxos_config *config)
 /* C12: a damaged log begins behind the table when it enters that one's epoch, so the table has to be on its disk. */
 static bool waits_for_table(ConsensusWorker *consensus, const struct paxos_config *config)
 {
-	struct paxos_config latest = latest_config(config);
+	struct paxos_config latest = latest_config(consensus, config);
 
-	if (!consensus->state.paxos.damage.damaged || latest.epoch == config->epoch ||
+	if (controller != NULL || !consensus->state.paxos.damage.damaged || latest.epoch == config->epoch ||
 		pg_atomic_read_u32(&paxos_shared->fsync_was_off) != 0 ||
 		pg_atomic_read_u64(&paxos_shared->flushed_slot) >= database_applied(consensus))
 		return false;
@@ -181,7 +183,9 @@ static void activate(ConsensusWorker *consensus)
 		waits_for_table(consensus, config))
 		return;
 	database_check(consensus);
-	consensus->config = latest_config(config);
+	consensus->config = latest_config(consensus, config);
+	if (controller != NULL)
+		control_begin(consensus, &consensus->config);
 	if (consensus->config.epoch > 1)
 		formation_enter(&consensus->formation, &consensus->config);
 	epoch_publish(&consensus->config);

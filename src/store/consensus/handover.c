@@ -95,7 +95,9 @@ void handover_step(ConsensusWorker *consensus)
 {
 	if (!ending_is_asked())
 	{
-		hand_over_if_stuck(consensus);
+		/* U25: in physical mode the leadership stays with the primary. */
+		if (controller == NULL)
+			hand_over_if_stuck(consensus);
 		return;
 	}
 	return_read_lease(consensus);

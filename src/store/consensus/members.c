@@ -204,10 +204,18 @@ static void look(ConsensusWorker *consensus)
 	view->n_servers = 0;
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
 		add_member(consensus, view, i);
+	if (controller != NULL)
+		controller->adjust_plan(view);
 	add_newcomers(consensus, view);
 	view->replace = find_lost(consensus, view);
 	view->patient = is_patient(consensus, view);
 	view->outdated = consensus->config.epoch > 1 && own->declared_epoch < consensus->config.epoch;
+	/* In physical mode the primary heeds the preferences, and the leadership follows it. */
+	if (controller != NULL)
+	{
+		own->handover_due_ms = UINT64_MAX;
+		return;
+	}
 	preference_observe(&own->preference, view, consensus->status.ballot, (uint32) paxoskv_election_timeout,
 					   consensus->now_ms);
 	view->preferred = preference_choose(&own->preference, view, (uint32) paxoskv_election_timeout,
@@ -232,6 +240,36 @@ static void propose(ConsensusWorker *consensus, const struct paxos_config *next)
 	consensus->status_due = true;
 }
 
+/*
+ * U11, U25: only the primary can read what has been declared, so any other leader hands over to it.  A change of the voters is proposed
+ * only after the WAL voters have made it.
+ */
+static void take_physical_step(ConsensusWorker *consensus)
+{
+	const struct plan_view *view = &consensus->members->view;
+	int place = config_find(&consensus->config, view->primary_id);
+	struct paxos_config next = consensus->config;
+
+	if (place < 0)
+		return;
+	if (view->primary_id != (uint32) paxoskv_node_id)
+	{
+		if (next.members[place].learner || !plan_is_good(view, &next.members[place]))
+			return;
+		next.first_leader = view->primary_id;
+		snprintf(next.reason, sizeof(next.reason), "node %u leads, as it is the primary", view->primary_id);
+	}
+	else if (!plan_step(view, &next))
+	{
+		(void) controller->permits(&consensus->config);
+		return;
+	}
+	else if (next.first_leader != view->primary_id || !controller->permits(&next))
+		return;
+	next.same_members = config_same_members(&consensus->config, &next);
+	propose(consensus, &next);
+}
+
 static void take_step(ConsensusWorker *consensus)
 {
 	struct Membership *own = consensus->members;
@@ -239,7 +277,9 @@ static void take_step(ConsensusWorker *consensus)
 
 	if (!may_change(consensus))
 		return;
-	if (force_wants_stop_sign(consensus))
+	if (controller != NULL)
+		take_physical_step(consensus);
+	else if (force_wants_stop_sign(consensus))
 	{
 		if (own->introduced) /* what is declared is still the old cluster's */
 			return;

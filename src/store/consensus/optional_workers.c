@@ -5,6 +5,8 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
+
 #include "store/consensus/consensus.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
@@ -23,7 +25,7 @@ static bool is_shard_worker_missing(void)
 
 static bool is_apply_missing(void)
 {
-	return pg_atomic_read_u32(&paxos_shared->apply_procno) == (uint32) NO_PROC;
+	return pg_atomic_read_u32(&paxos_shared->apply_procno) == (uint32) NO_PROC && !RecoveryInProgress();
 }
 
 bool optional_workers_are_missing(void)

@@ -4,6 +4,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "utils/timestamp.h"
 
 #include "store/consensus/consensus.h"
@@ -89,6 +90,9 @@ static Admission compute_admission(ConsensusWorker *consensus, bool lost)
 		return ADMIT_DISK_FULL;
 	if (lost)
 		return ADMIT_NO_QUORUM;
+	/* U24: a standby has no apply worker to wait for. */
+	if (controller != NULL && RecoveryInProgress())
+		return consensus->status.behind != 0 ? ADMIT_APPLY_BEHIND : ADMIT;
 	if (database != DATABASE_READY)
 		return ADMIT_STARTING;
 	/* What is chosen meanwhile would be applied here when its clients have long been told that nobody knows. */
@@ -232,7 +236,8 @@ static void fill_peer(ConsensusWorker *consensus, MemberStatus *node, const stru
 static void fill_self(ConsensusWorker *consensus, MemberStatus *node)
 {
 	node->self = node->connected = node->applied_known = true;
-	node->applied_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	node->applied_slot =
+		controller != NULL ? consensus->applied : pg_atomic_read_u64(&paxos_shared->applied_slot);
 	node->end_slot = consensus->status.end;
 	node->bytes_behind = consensus->status.role == PAXOS_LEADER ? 0 : -1;
 	node->last_heard_at = GetCurrentTimestamp();

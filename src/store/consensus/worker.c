@@ -102,7 +102,9 @@ static ConsensusWorker *start(void)
 
 	pqsignal(SIGINT, SIG_IGN); /* it runs no statement that a cancel could be meant for */
 	worker_start(NULL);
-	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
+	/* In physical mode it also runs during recovery, when the catalogs may not be readable. */
+	if (controller == NULL)
+		BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	worker_is_idle();
 	consensus->admission = ADMIT_STARTING;
 	consensus->now_ms = clock_ms();
@@ -113,7 +115,10 @@ static ConsensusWorker *start(void)
 	stop_if_it_fails_again_and_again(consensus);
 	open_log(consensus);
 	snapshot_start(consensus);
-	wait_for_apply_report(consensus);
+	if (controller != NULL)
+		control_start(consensus);
+	else
+		wait_for_apply_report(consensus);
 	consensus->now_ms = clock_ms();
 	members_start(consensus);
 	restore_start(consensus);
@@ -139,7 +144,8 @@ static void take_inputs(ConsensusWorker *consensus)
 	jump_step(consensus);
 	if (consensus->core != NULL)
 	{
-		uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
+		uint64 applied =
+			controller != NULL ? control_folded(consensus) : pg_atomic_read_u64(&paxos_shared->applied_slot);
 
 		host_note_input(consensus, "tick");
 		paxos_tick(consensus->core, consensus->now_ms);
@@ -165,7 +171,10 @@ static void take_inputs(ConsensusWorker *consensus)
 	dismissal_step(consensus);
 	probe_step(consensus);
 	force_step(consensus);
-	snapshot_step(consensus);
+	if (controller != NULL)
+		control_step(consensus);
+	else
+		snapshot_step(consensus);
 	optional_workers_step(consensus);
 	pulses_step(consensus);
 	relay_watch_step(consensus);
@@ -178,6 +187,8 @@ static void take_inputs(ConsensusWorker *consensus)
 static void pump(ConsensusWorker *consensus)
 {
 	events_pump(consensus);
+	if (controller != NULL)
+		control_pump(consensus);
 	requests_advance(consensus);
 	host_pump_feed(consensus);
 	host_pump_messages(consensus);
@@ -248,7 +259,8 @@ static uint64 next_deadline(ConsensusWorker *consensus)
 	deadline = Min(deadline, state_next_deadline(consensus));
 	deadline = Min(deadline, trim_next_deadline(consensus));
 	deadline = Min(deadline, scrub_next_deadline(consensus));
-	deadline = Min(deadline, snapshot_next_deadline(consensus));
+	deadline = Min(deadline,
+				   controller != NULL ? control_next_deadline(consensus) : snapshot_next_deadline(consensus));
 	deadline = Min(deadline, optional_workers_next_deadline(consensus));
 	deadline = Min(deadline, pulses_next_deadline());
 	if (consensus->status_due && !consensus->refresh_skipped)

@@ -195,7 +195,9 @@ typedef struct TableEngine
 } TableEngine;
 
 /* Ends with NULL. */
-extern const TableEngine *const table_engines[];
+extern const TableEngine *const *table_engines;
+/* In _PG_init(), once the settings are known. */
+extern void engines_choose(void);
 
 /* Runs the following statement for each engine that has that member. */
 #define foreach_engine(engine, member)                                                                       \

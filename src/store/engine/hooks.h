@@ -28,9 +28,13 @@ typedef struct Utility
 
 typedef struct EngineHooks
 {
+	/* In the postmaster, before it has started any process. */
+	void (*start_server)(void);
 	Size (*shmem_size)(void);
 	/* In the postmaster, after the store has attached, and again after each crash. */
 	void (*shmem_attach)(void);
+	/* A client has not passed authentication as that role. */
+	void (*login_failed)(const char *role);
 
 	/*
 	 * Each of these wraps the engines after it, and the first two may call next() only once.  Only executor_start() runs before
@@ -65,6 +69,6 @@ typedef struct EngineHooks
 } EngineHooks;
 
 /* In the order of table_engines.  Ends with NULL. */
-extern const EngineHooks *const engine_hooks[];
+extern const EngineHooks *const *engine_hooks;
 
 #endif /* PAXOSKV_STORE_ENGINE_HOOKS_H */

@@ -60,6 +60,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->valid_until_ms, 0);
 	pg_atomic_init_u32(&board->is_draining, 0);
 	pg_atomic_init_u32(&board->is_wanted, 0);
+	pg_atomic_init_u32(&board->is_retiring, 0);
 	pg_atomic_init_u64(&board->tickets, 0);
 	pg_atomic_init_u64(&board->early_slot, 0);
 	pg_atomic_init_u32(&board->early_vetoes, 0);

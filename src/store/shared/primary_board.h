@@ -99,6 +99,7 @@ typedef struct TicketBox
 	uint64 term;
 	uint64 ticket;
 	uint64 slot; /* of the last commit that was counted */
+	TransactionId xid; /* U22: if valid, the last commit counts only if this transaction has committed */
 	struct ticket_record record;
 } TicketBox;
 
@@ -149,6 +150,7 @@ typedef struct PrimaryBoard
 	struct term_lease lease;         /* by boot_clock_ms(); see primary_lock_lease() */
 	pg_atomic_uint32 is_draining;    /* a DrainPhase */
 	pg_atomic_uint32 is_wanted;      /* calls of paxos_replicate() that are waiting for the first term */
+	pg_atomic_uint32 is_retiring;    /* the steward: this former primary is about to restart (U14) */
 	pg_atomic_uint64 tickets;        /* how many have been issued */
 
 	pg_atomic_uint64

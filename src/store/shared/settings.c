@@ -30,6 +30,7 @@
  */
 #define MAX_COMMAND_SIZE_MAX (8 * 1024 * 1024)
 
+bool paxoskv_physical = false;
 int paxoskv_node_id = 1;
 char *paxoskv_peers = NULL;
 char *paxoskv_listen = NULL;
@@ -389,6 +390,8 @@ static bool check_relay_roles(char **value, void **extra, GucSource source)
 
 static void define_primary_mode_settings(void)
 {
+	define_bool(PGC_POSTMASTER, "paxoskv.physical", "Replicates the whole server through its WAL.",
+				&paxoskv_physical, false);
 	define_string_at(PGC_SIGHUP, "paxoskv.relay_roles", "Lists the roles whose sessions run on the primary.",
 					 &paxoskv_relay_roles, "", GUC_LIST_INPUT, check_relay_roles);
 	DefineCustomBoolVariable("paxoskv.relay", "Allows this session to be relayed to the primary.", NULL,
@@ -500,6 +503,10 @@ void paxoskv_settings_check(void)
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),
 				 errmsg("paxoskv.heartbeat_interval must be at most half of paxoskv.election_timeout"),
 				 errhint("Decrease paxoskv.heartbeat_interval or increase paxoskv.election_timeout.")));
+	if (paxoskv_physical && paxoskv_secret_file[0] == '\0' && tls == TLS_OFF && (n_peers > 1 || n_listen > 0))
+		ereport(ERROR, (errcode(ERRCODE_CONFIG_FILE_ERROR),
+						errmsg("paxoskv.physical requires paxoskv.secret_file, or paxoskv.tls with a CA"),
+						errdetail("The nodes use these credentials to stream WAL and to relay sessions.")));
 	/* A cluster of one listens for nobody, whatever address stands behind its number. */
 	if (paxoskv_secret_file[0] != '\0' || tls == TLS_REQUIRE || (n_peers == 1 && paxoskv_listen[0] == '\0'))
 		return;

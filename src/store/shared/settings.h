@@ -33,6 +33,7 @@ typedef enum NewObjects
 } NewObjects;
 
 /* Fixed while the server runs. */
+extern bool paxoskv_physical;
 extern int paxoskv_node_id;
 extern char *paxoskv_peers;
 extern char *paxoskv_listen;

@@ -3,8 +3,10 @@
  */
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "miscadmin.h"
 
+#include "pg_compat.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/tickets.h"
 
@@ -27,18 +29,35 @@ void ticket_watch(uint64 term, uint64 ticket)
 	box->term = term;
 	box->ticket = ticket;
 	box->slot = 0;
+	box->xid = InvalidTransactionId;
 	box->record = (struct ticket_record){0};
 	SpinLockRelease(&box->mutex);
+}
+
+/* The commit log may have been truncated since an idle session's last commit.  That was answered long ago, so any result is harmless. */
+static bool has_committed(TransactionId xid)
+{
+	bool is_committed;
+
+	LWLockAcquire(XactTruncationLock, LW_SHARED);
+	is_committed = TransactionIdPrecedes(xid, TransamVariables->oldestClogXid) ||
+				   !TransactionIdPrecedes(xid, ReadNextTransactionId()) || TransactionIdDidCommit(xid);
+	LWLockRelease(XactTruncationLock);
+	return is_committed;
 }
 
 struct ticket_record ticket_read(void)
 {
 	TicketBox *box = &primary_own_backend()->tickets;
 	struct ticket_record record;
+	TransactionId xid;
 
 	SpinLockAcquire(&box->mutex);
 	record = box->record;
+	xid = box->xid;
 	SpinLockRelease(&box->mutex);
+	if (TransactionIdIsValid(xid) && !has_committed(xid))
+		record.commits--;
 	return record;
 }
 
@@ -69,6 +88,17 @@ void ticket_note_commit(uint64 term, uint64 ticket, uint64 slot)
 		box->slot = slot;
 		box->record.commits++;
 	}
+	SpinLockRelease(&box->mutex);
+}
+
+void ticket_note_attempt(uint64 ticket, uint32 commits, TransactionId xid)
+{
+	TicketBox *box = lock_box(ticket);
+
+	if (box == NULL)
+		return;
+	box->record.commits += (uint32) (commits - (uint32) box->record.commits);
+	box->xid = xid;
 	SpinLockRelease(&box->mutex);
 }
 

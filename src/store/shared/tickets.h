@@ -19,6 +19,8 @@ extern struct ticket_record ticket_read(void);
 
 /* For apply, which may repeat them if its transaction fails.  They ignore the tickets of other nodes' relays. */
 extern void ticket_note_commit(uint64 term, uint64 ticket, uint64 slot);
+/* U22: for WAL replay.  "commits" has the low bits of the session's count, which includes that transaction if it commits. */
+extern void ticket_note_attempt(uint64 ticket, uint32 commits, TransactionId xid);
 extern void ticket_note_mark(uint64 ticket, uint64 mark);
 /* Before it publishes a term that it may have learned from a snapshot. */
 extern void tickets_note_gap(void);

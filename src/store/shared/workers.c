@@ -31,6 +31,7 @@ typedef enum WorkerLifetime
 {
 	FOR_ONE_JOB,  /* launched on demand, and ignores reloads of the configuration */
 	WHILE_IN_USE, /* launched by the consensus worker whenever its feature is in use */
+	IF_PHYSICAL,  /* like the next, but only in physical mode */
 	PERMANENT     /* registered at server start, so that parallel queries cannot take its slot */
 } WorkerLifetime;
 
@@ -87,6 +88,11 @@ static const WorkerType worker_types[] = {
 						.wait_event = "PaxoskvStorage", .election_timeouts = 1},
 	[RANGE_DELETER] = {"paxoskv range deleter", "paxoskv_range_deleter_main", FOR_ONE_JOB,
 					   .kind = WORKER_RANGE_DELETER},
+	[STEWARD] = {"paxoskv steward", "paxoskv_steward_main", IF_PHYSICAL, .connects_itself = true,
+				 .wait_event = "PaxoskvPrimary"},
+	[WAL_KEEPER] = {"paxoskv WAL keeper", "paxoskv_wal_keeper_main", IF_PHYSICAL, .connects_itself = true,
+					.wait_event = "PaxoskvStorage"},
+	[ROLE_KEEPER] = {"paxoskv role keeper", "paxoskv_role_keeper_main", FOR_ONE_JOB, .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
@@ -96,29 +102,34 @@ const char *worker_name(WorkerId id)
 	return worker_types[id].name;
 }
 
-/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer, the probers and the range deleter need not run beside a restore. */
+/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer, the probers and the range deleter need not run beside a restore, and physical mode needs fewer. */
 int errhint_worker_slots(void)
 {
 	return errhint(
 		"Increase max_worker_processes and restart the server. paxoskv needs up to %d worker slots, "
 		"in addition to those of parallel queries and other extensions.",
-		(int) lengthof(worker_types) - 4);
+		(int) lengthof(worker_types) - 7);
 }
 
 /* ---------------------------------------------------------------- launching */
 
-/* No worker starts before the end of recovery, so a hot standby has none. */
+/* Only physical mode starts workers before the end of recovery (U1), so any other hot standby has none. */
 static BackgroundWorker describe(WorkerId id, uint32 argument)
 {
 	const WorkerType *type = &worker_types[id];
 	BackgroundWorker worker = {.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,
 							   .bgw_start_time = BgWorkerStart_RecoveryFinished,
-							   .bgw_restart_time = type->lifetime == PERMANENT ? 1 : BGW_NEVER_RESTART,
+							   .bgw_restart_time = type->lifetime >= IF_PHYSICAL ? 1 : BGW_NEVER_RESTART,
 							   .bgw_library_name = "paxoskv",
 							   .bgw_main_arg = UInt32GetDatum(argument),
 							   .bgw_extra = {(char) id},
 							   .bgw_notify_pid = type->notifies_launcher ? MyProcPid : 0};
 
+	if (paxoskv_physical && (type->lifetime == IF_PHYSICAL || id == CONSENSUS_WORKER))
+	{
+		worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
+		worker.bgw_start_time = BgWorkerStart_PostmasterStart;
+	}
 	strlcpy(worker.bgw_name, type->name, BGW_MAXLEN);
 	strlcpy(worker.bgw_type, type->name, BGW_MAXLEN);
 	strlcpy(worker.bgw_function_name, type->function, BGW_MAXLEN);
@@ -136,7 +147,7 @@ void workers_register(void)
 	{
 		BackgroundWorker worker = describe(id, 0);
 
-		if (worker_types[id].lifetime == PERMANENT)
+		if (worker_types[id].lifetime >= (paxoskv_physical ? IF_PHYSICAL : PERMANENT))
 			RegisterBackgroundWorker(&worker);
 	}
 }
@@ -338,7 +349,7 @@ ErrorData *worker_abort_transaction(MemoryContext context)
 	return error;
 }
 
-void worker_flush_wal(void)
+uint64 worker_wal_end(void)
 {
 	XLogRecPtr end = GetXLogInsertRecPtr();
 
@@ -347,5 +358,10 @@ void worker_flush_wal(void)
 		end -= SizeOfXLogLongPHD;
 	else if (end % XLOG_BLCKSZ == SizeOfXLogShortPHD)
 		end -= SizeOfXLogShortPHD;
-	XLogFlush(end);
+	return end;
+}
+
+void worker_flush_wal(void)
+{
+	XLogFlush(worker_wal_end());
 }

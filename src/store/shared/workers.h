@@ -32,6 +32,9 @@ typedef enum WorkerId
 	RELAY_PROBER,
 	STORAGE_PROBER,
 	RANGE_DELETER,
+	STEWARD,
+	WAL_KEEPER,
+	ROLE_KEEPER,
 	WORKER_IDS
 } WorkerId;
 
@@ -52,6 +55,9 @@ extern PGDLLEXPORT void paxoskv_analyzer_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_prober_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_storage_prober_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_range_deleter_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_steward_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_wal_keeper_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_role_keeper_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 
 /* As pg_stat_activity.backend_type shows it. */
@@ -107,6 +113,8 @@ extern ErrorData *worker_abort_transaction(MemoryContext context);
 /* The prefix of the names of the prepared transactions that the settle worker finishes. */
 #define PREPARED_PREFIX "paxoskv:"
 
+/* Returns the end of the last record that has been inserted into the WAL. */
+extern uint64 worker_wal_end(void);
 /* Waits until all that this server has committed is on its disk. */
 extern void worker_flush_wal(void);
 
@@ -116,6 +124,7 @@ typedef enum WorkerKind
 	WORKER_APPLY,
 	WORKER_SNAPSHOT_LOADER,
 	WORKER_RANGE_DELETER,
+	WORKER_ROLE_KEEPER,
 	WORKER_SCHEMA_REPLAY /* runs users' code, so it gets none of the exemptions of those above */
 } WorkerKind;
 

@@ -1,0 +1,130 @@
+/*
+ * physical.c - the callbacks through which the store, serving and src/hooks.c use physical mode.
+ */
+#include "postgres.h"
+
+#include "base/role_names.h"
+#include "engines/engines.h"
+#include "engines/physical/board.h"
+#include "engines/physical/commit.h"
+#include "engines/physical/postmaster.h"
+#include "engines/physical/receiver.h"
+#include "engines/physical/senders.h"
+#include "engines/physical/statements.h"
+#include "engines/physical/switchover.h"
+
+/* ---------------------------------------------------------------- the store */
+
+const TableEngine physical_engine = {.replay_error = physical_read_trouble};
+
+const Controller physical_controller = {
+	.begin = board_begin,
+	.decode = board_decode,
+	.encode = board_encode,
+	.fold = board_fold,
+	.publish = board_publish,
+	.next_command = board_next_command,
+	.command_is_done = board_command_is_done,
+	.adjust_plan = board_adjust_plan,
+	.permits = board_permits,
+	.read_term = board_read_term,
+};
+
+/* ---------------------------------------------------------------- hooks */
+
+static void start_server(void)
+{
+	postmaster_start();
+	receiver_install();
+	physical_wrap_redo();
+}
+
+static Size shmem_size(void)
+{
+	return sizeof(PhysicalBoard);
+}
+
+static void shmem_attach(void)
+{
+	physical_board_attach();
+	postmaster_start_as_standby();
+}
+
+static void login_failed(const char *role)
+{
+	if (strcmp(role, RELAY_ROLE) == 0)
+		senders_repair_role();
+}
+
+static void executor_run(QueryDesc *query, RunStatement next, void *argument)
+{
+	next(argument);
+}
+
+const EngineHooks physical_hooks = {
+	.start_server = start_server,
+	.shmem_size = shmem_size,
+	.shmem_attach = shmem_attach,
+	.login_failed = login_failed,
+	.executor_start = physical_executor_start,
+	.executor_run = executor_run,
+	.run_utility = physical_run_utility,
+	.end_statement = physical_end_statement,
+	.object_access = physical_object_access,
+	.refuse = physical_check_commit,
+	.submit = physical_begin_commit,
+	.finish = physical_end_transaction,
+};
+
+/* ---------------------------------------------------------------- serving */
+
+/* All nodes have the same roles, types and sequences, and a relay moves only once its node has replayed the earlier terms. */
+
+static bool has_data(void)
+{
+	return true;
+}
+
+static bool role_is_shared(const char *name)
+{
+	return true;
+}
+
+static bool role_is_stale(const char *name)
+{
+	return false;
+}
+
+static List *find_local_roles(void)
+{
+	return NIL;
+}
+
+static bool type_is_shared(Oid type)
+{
+	return true;
+}
+
+static bool is_outvoted(uint32 node_id)
+{
+	return false;
+}
+
+static bool has_draws(bool only_changes)
+{
+	return false;
+}
+
+const Replicator physical_replicator = {
+	.has_data = has_data,
+	.role_is_shared = role_is_shared,
+	.role_is_stale = role_is_stale,
+	.find_local_roles = find_local_roles,
+	.type_is_shared = type_is_shared,
+	.is_outvoted = is_outvoted,
+	.has_draws = has_draws,
+	.catch_up = receiver_catch_up,
+	.mark = physical_mark,
+	.admit_peer = senders_admit,
+	.transfer = switchover_request,
+};

@@ -1,0 +1,134 @@
+/*
+ * board.h - the shared memory of physical mode, in which PostgreSQL's WAL carries the whole server, and the log only decides who the
+ * primary is.  docs/internals/physical.md has the rules.
+ *
+ *	 rules/				the control state and all decisions; pure
+ *	 board.c			shared memory, and the callbacks through which the consensus worker folds the control state
+ *	 steward_worker.c	gathers the facts for those decisions, and carries them out
+ *	 switchover.c		paxos_transfer_primary(), and the drain that precedes a transfer
+ *	 wal_keeper.c		retains WAL for the other members, and does whatever else may wait for a disk
+ *	 receiver.c			the WAL receiver's connection, and the fence
+ *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
+ *	 timelines.c		timeline history files, and promotion
+ *	 commit.c			commits that only a quorum can end, and tickets in the WAL
+ *	 statements.c		which statements may run on this node
+ *	 postmaster.c		starts every server as a standby, and restarts it under the same process ID
+ *	 node_file.c		what a node remembers about its own data
+ *	 rejoin.c			rewinds the data directory, or replaces it with a clone
+ *	 tunnel.c			runs pg_rewind and pg_basebackup against the primary, with the cluster's credentials
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_BOARD_H
+#define PAXOSKV_ENGINES_PHYSICAL_BOARD_H
+
+#include "postgres.h"
+
+#include "port/atomics.h"
+#include "storage/spin.h"
+
+#include "engines/physical/rules/steward.h"
+#include "store/engine/controller.h"
+
+/* Each holds one command until that has been folded. */
+typedef enum Mailbox
+{
+	MAILBOX_STEWARD,
+	MAILBOX_TRANSFER,
+	MAILBOXES
+} Mailbox;
+
+/* U3: lets the WAL receiver connect once, to the primary of that term. */
+typedef struct Permit
+{
+	uint64 term; /* 0 if there is none */
+	struct wal_position reach;
+} Permit;
+
+typedef struct ReceiverBoard
+{
+	slock_t mutex;
+	int procno; /* NO_PROC unless a WAL receiver is running */
+	Permit permit;
+	uint64 n_fences; /* a connection ends when this changes */
+	bool is_parked;
+	bool is_streaming;
+	uint64 received_ms;
+	uint64 verdict_term;
+	enum stream_verdict verdict;
+	uint64 pings_asked;
+	uint64 pings_answered;
+	uint64 primary_lsn; /* the end of the primary's WAL, as of its last message */
+} ReceiverBoard;
+
+typedef struct Sender
+{
+	uint32 node_id; /* 0 if the entry is free */
+	pid_t pid;
+	struct WalSnd *state;
+} Sender;
+
+typedef struct SendersBoard
+{
+	slock_t mutex;
+	uint64 term;    /* 0 while no sender is admitted */
+	uint32 only_id; /* if set, no other node is admitted */
+	uint32 voter_ids[PAXOS_MAX_MEMBERS];
+	int quorum; /* how many standbys among those have to acknowledge a commit */
+	Sender senders[PAXOS_MAX_MEMBERS];
+} SendersBoard;
+
+typedef struct PhysicalBoard
+{
+	uint64 life; /* constant */
+
+	/* Protected by the lock of the PrimaryBoard. */
+	struct control control; /* its term is 0 until the consensus worker has one */
+	uint64 first_slot;
+	bool is_posted[MAILBOXES];
+	struct control_command commands[MAILBOXES];
+	uint64 wanted_epoch; /* the configuration to which wanted_voters refers */
+	uint32 wanted_voters;
+	char trouble[256]; /* why this node does not stream, as a sentence */
+
+	/* Written by the steward. */
+	pg_atomic_uint32 has_steward_run;
+	pg_atomic_uint32 may_read; /* U13: as a standby */
+	pg_atomic_uint32 blocker;  /* the process that has made the last drain fail */
+
+	/* Written by the WAL keeper. */
+	pg_atomic_uint64 keep_lsn;
+	pg_atomic_uint32 is_disk_full;
+	pg_atomic_uint32 is_stopping;
+
+	pg_atomic_uint64 role_checked_ms;
+	ReceiverBoard receiver;
+	SendersBoard senders;
+} PhysicalBoard;
+
+extern PhysicalBoard *physical_board;
+
+extern void physical_board_attach(void);
+/* Returns a palloc'd copy. */
+extern struct control *physical_read_control(void);
+/* Returns false if the mailbox is still in use. */
+extern bool physical_post(Mailbox mailbox, const struct control_command *command);
+extern bool physical_is_posted(Mailbox mailbox);
+/* Returns the places of the members that answer. */
+extern uint32 physical_live_places(const struct control *control);
+
+extern void physical_set_trouble(const char *sentence);
+/* Returns a palloc'd copy. */
+extern char *physical_read_trouble(void);
+
+/* See Controller. */
+extern void board_begin(const struct paxos_config *config);
+extern bool board_decode(const uint8 *bytes, uint32 length, uint64 *slot, struct paxos_config *config);
+extern uint32 board_encode(uint8 bytes[CONTROLLER_BYTES_MAX]);
+extern void board_fold(uint64 slot, const struct paxos_entry *entry);
+extern uint64 board_publish(uint64 first_slot);
+extern bool board_next_command(struct operation *operation);
+extern void board_command_is_done(void);
+extern void board_adjust_plan(struct plan_view *view);
+extern bool board_permits(const struct paxos_config *next);
+extern uint32 board_read_term(uint64 *term);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_BOARD_H */

@@ -1,0 +1,52 @@
+/*
+ * node_file.h - what a node remembers about its own data, across restarts, rewinds and clones.
+ *
+ * The postmaster maps the file, so every process can update it without a system call, and without free disk space.
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_NODE_FILE_H
+#define PAXOSKV_ENGINES_PHYSICAL_NODE_FILE_H
+
+#include "postgres.h"
+
+#include "engines/physical/rules/control.h"
+
+/* Base backups and pg_rewind skip names that begin with "pgsql_tmp". */
+#define NODE_DIRECTORY "paxoskv/pgsql_tmp_physical"
+
+/* What the next start has to do before it can run the server.  The numbers are part of the format. */
+typedef enum RejoinPhase
+{
+	REJOIN_NONE,
+	REJOIN_ORDERED, /* rewind */
+	REJOIN_UNDO,    /* move the data back from the stage, where it has not been changed */
+	REJOIN_TAINTED, /* discard the data, which pg_rewind has begun to change */
+	REJOIN_STAGED,  /* remove the data, because the stage has a complete clone */
+	REJOIN_MOVING   /* move what is in the stage into place */
+} RejoinPhase;
+
+/* Everything before "control" lies in one disk sector. */
+typedef struct NodeFile
+{
+	uint64 magic;
+	struct paxos_id cluster_id; /* to which the next three refer */
+	uint64 term; /* the last one whose WAL the node may have written or received, or 0 */
+	volatile struct wal_position acknowledged;
+	struct wal_position excused;
+	bool cannot_rewind;
+	bool is_disowned; /* the data counts as foreign, and may be replaced */
+
+	uint32 phase;
+	uint64 system_id;             /* of the data for which that phase is meant */
+	struct wal_position replayed; /* when the rewind was ordered */
+	uint32 control_length;
+	uint8 control[CONTROL_BYTES_MAX]; /* likewise; it names the source */
+} NodeFile;
+
+extern NodeFile *node_file;
+
+extern void node_file_open(void);
+extern void node_file_sync(void);
+/* U17: the WAL is durable up to that position, which is the end of a record.  Call this before acknowledging it. */
+extern void node_file_note(struct wal_position position);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_NODE_FILE_H */

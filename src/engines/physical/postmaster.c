@@ -1,0 +1,292 @@
+/*
+ * postmaster.c - starts every server as a standby, overrides its settings, and restarts it under the same process ID.
+ *
+ * A primary cannot turn into a standby without a restart, and there is no daemon that could start it again.  So the postmaster executes
+ * its own program once more, from an exit callback.  Whatever supervises it sees one process that never ends.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "access/twophase.h"
+#include "access/xlog.h"
+#include "common/controldata_utils.h"
+#include "miscadmin.h"
+#include "postmaster/postmaster.h"
+#include "replication/slot.h"
+#include "replication/walsender.h"
+#include "storage/fd.h"
+#include "storage/ipc.h"
+#include "storage/lock.h"
+#include "utils/guc.h"
+
+#include "engines/physical/node_file.h"
+#include "engines/physical/postmaster.h"
+#include "engines/physical/rejoin.h"
+#include "engines/physical/timelines.h"
+#include "engines/physical/tunnel.h"
+#include "store/shared/vitals.h"
+
+/* Set in the environment of a postmaster that has restarted itself. */
+#define RESTARTED "PAXOSKV_RESTARTED"
+#define POLL_MS 20
+#define FAILURE_PAUSE_MS 1000
+/* A new postmaster has to write postmaster.pid before it loads this library, and exits for good if it cannot. */
+#define RESTART_DISK_BYTES (1024 * 1024)
+/* The postmaster itself has only a few files, and one socket for each address. */
+#define FILES_MAX 1024
+/* PostgreSQL's defaults.  Each standby needs one WAL sender, and two and a replication slot while it clones. */
+#define SENDERS_AND_SLOTS_MIN 10
+
+/* Outlasts the server's shared memory. */
+typedef struct Restarts
+{
+	volatile pid_t requester;
+	volatile bool has_run;
+} Restarts;
+
+static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
+
+static Restarts *restarts;
+static volatile sig_atomic_t is_stopped = false;
+static struct sigaction server_actions[NSIG];
+static char **arguments;
+static int first_output[2];
+/* The value of NOTIFY_SOCKET, or NULL, and its first character. */
+static char *notify_socket;
+static char notify_start;
+
+/* ---------------------------------------------------------------- restarting */
+
+/* The paths on the original command line may be relative to a directory that the server has left. */
+static void save_command_line(void)
+{
+	FILE *file = AllocateFile("/proc/self/cmdline", "r");
+	List *words = NIL;
+	char *word = NULL;
+	size_t size = 0;
+
+	if (file == NULL)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not open file \"%s\": %m", "/proc/self/cmdline")));
+	while (getdelim(&word, &size, '\0', file) >= 0)
+		words = lappend(words, pstrdup(words == NIL ? my_exec_path : word));
+	free(word);
+	(void) FreeFile(file);
+	if (getenv(RESTARTED) == NULL)
+		words = list_concat(words, list_make5("-D", DataDir, psprintf("--config-file=%s", ConfigFileName),
+											  psprintf("--hba-file=%s", HbaFileName),
+											  psprintf("--ident-file=%s", IdentFileName)));
+	arguments = tunnel_make_arguments(words);
+	first_output[0] = dup(STDOUT_FILENO);
+	first_output[1] = dup(STDERR_FILENO);
+}
+
+/* Sleeps with all signals blocked.  Returns false if the server is to stop. */
+static bool pause_unless_stopped(long ms)
+{
+	sigset_t signals;
+
+	(void) sigemptyset(&signals);
+	for (size_t i = 0; i < lengthof(stop_signals); i++)
+		(void) sigaddset(&signals, stop_signals[i]);
+	is_stopped |= sigtimedwait(&signals, NULL, &(struct timespec){ms / 1000, ms % 1000 * 1000000}) > 0;
+	return !is_stopped;
+}
+
+/* A stop signal that arrives later stays pending for the new postmaster. */
+static void execute_again(long pause_ms)
+{
+	sigset_t all;
+
+	(void) sigfillset(&all);
+	(void) sigprocmask(SIG_SETMASK, &all, NULL);
+	while (!is_stopped && pause_unless_stopped(pause_ms) && disk_has_less_than(".", RESTART_DISK_BYTES, 1))
+		pause_ms = FAILURE_PAUSE_MS;
+	if (is_stopped)
+		return;
+	if (notify_socket != NULL)
+		notify_socket[0] = notify_start;
+	(void) setenv(RESTARTED, "1", 1);
+	/* The logging collector exits once its pipe is closed. */
+	(void) dup2(first_output[0], STDOUT_FILENO);
+	(void) dup2(first_output[1], STDERR_FILENO);
+	for (int file = STDERR_FILENO + 1; file < FILES_MAX; file++)
+		(void) close(file);
+	(void) execv(my_exec_path, arguments);
+	write_stderr("could not execute \"%s\": %m\n", my_exec_path);
+	_exit(1);
+}
+
+/*
+ * This runs after the sockets and shared memory are gone, and before postmaster.pid is removed.  PostgreSQL gives up for good if its startup
+ * process fails, as it does on a full disk, although that process runs all the time on a standby.
+ */
+static void at_exit(int code, Datum argument)
+{
+	if (restarts->requester != 0)
+		execute_again(0);
+	else if (code != 0 && restarts->has_run && restart_after_crash)
+		execute_again(FAILURE_PAUSE_MS);
+}
+
+/* A stop signal from anyone else wins over a restart.  systemd must not hear "STOPPING=1" of a restart, or it would kill the server. */
+static void on_stop_signal(int number, siginfo_t *sender, void *context)
+{
+	if (restarts->requester == 0 || sender->si_pid != restarts->requester)
+		is_stopped = true;
+	else if (notify_socket != NULL)
+		notify_socket[0] = '\0';
+	if ((server_actions[number].sa_flags & SA_SIGINFO) != 0)
+		server_actions[number].sa_sigaction(number, sender, context);
+	else
+		server_actions[number].sa_handler(number);
+}
+
+static void prepare_restarts(void)
+{
+	restarts = mmap(NULL, sizeof(Restarts), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (restarts == MAP_FAILED)
+		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	restarts->has_run = getenv(RESTARTED) != NULL;
+	if ((notify_socket = getenv("NOTIFY_SOCKET")) != NULL)
+		notify_start = notify_socket[0];
+	on_proc_exit(at_exit, (Datum) 0);
+	for (size_t i = 0; i < lengthof(stop_signals); i++)
+	{
+		struct sigaction action;
+
+		(void) sigaction(stop_signals[i], NULL, &action);
+		server_actions[stop_signals[i]] = action;
+		action.sa_sigaction = on_stop_signal;
+		action.sa_flags |= SA_SIGINFO;
+		(void) sigaction(stop_signals[i], &action, NULL);
+	}
+}
+
+void postmaster_note_running(void)
+{
+	restarts->has_run = true;
+}
+
+void postmaster_restart(int signal_number)
+{
+	restarts->requester = MyProcPid;
+	(void) kill(PostmasterPid, signal_number);
+	proc_exit(0);
+}
+
+/* ---------------------------------------------------------------- settings */
+
+static void override(const char *name, const char *value)
+{
+	/* Not every major version has every setting. */
+	if (GetConfigOption(name, true, false) != NULL)
+		SetConfigOption(name, value, PGC_POSTMASTER, PGC_S_OVERRIDE);
+}
+
+static bool raise_to(const char *name, int current, int needed, bool is_dry_run)
+{
+	if (current < needed && !is_dry_run)
+		override(name, psprintf("%d", needed));
+	return current < needed;
+}
+
+/* A hot standby cannot replay with less of these than the primary had, which it finds in the WAL and copies to pg_control. */
+static bool raise_resources(bool is_dry_run)
+{
+	bool is_intact;
+	const ControlFileData *file = get_controlfile(DataDir, &is_intact);
+	int n = 0;
+
+	if (!is_intact)
+		return false;
+	n += raise_to("max_connections", MaxConnections, file->MaxConnections, is_dry_run);
+	n += raise_to("max_worker_processes", max_worker_processes, file->max_worker_processes, is_dry_run);
+	n += raise_to("max_wal_senders", max_wal_senders, Max(file->max_wal_senders, SENDERS_AND_SLOTS_MIN), is_dry_run);
+	n += raise_to("max_prepared_transactions", max_prepared_xacts, file->max_prepared_xacts, is_dry_run);
+	n += raise_to("max_locks_per_transaction", max_locks_per_xact, file->max_locks_per_xact, is_dry_run);
+	return n > 0;
+}
+
+bool postmaster_lacks_resources(void)
+{
+	return raise_resources(true);
+}
+
+/* U6, U9: neither a configuration file nor ALTER SYSTEM can change these. */
+static void override_settings(void)
+{
+	static const char *const targets[] = {"recovery_target", "recovery_target_lsn", "recovery_target_name",
+										  "recovery_target_time", "recovery_target_xid"};
+	static const char *const settings[][2] = {
+		/* An application name is too short to match this one.  The members' senders each get another value (senders.c). */
+		{"synchronous_standby_names", "ANY 1 (\"managed by paxoskv, which counts only the voting members of its cluster\")"},
+		{"primary_conninfo", "managed by paxoskv"},
+		{"primary_slot_name", ""},
+		{"wal_receiver_create_temp_slot", "off"},
+		{"wal_receiver_status_interval", "1s"},
+		{"wal_retrieve_retry_interval", "100ms"},
+		{"restore_command", ""},
+		{"promote_trigger_file", ""},
+		{"recovery_target_timeline", "latest"},
+		{"recovery_min_apply_delay", "0"},
+		{"hot_standby", "on"},
+		{"fsync", "on"},
+		{"full_page_writes", "on"},
+		{"wal_log_hints", "on"}};
+
+	/* Assigning to one target is an error while another is set. */
+	for (size_t i = 0; i < lengthof(targets); i++)
+		if (GetConfigOption(targets[i], false, false)[0] != '\0')
+			override(targets[i], "");
+	for (size_t i = 0; i < lengthof(settings); i++)
+		override(settings[i][0], settings[i][1]);
+	if (wal_level < WAL_LEVEL_REPLICA)
+		override("wal_level", "replica");
+	(void) raise_to("max_replication_slots", max_replication_slots, SENDERS_AND_SLOTS_MIN, false);
+	(void) raise_resources(false);
+}
+
+/* ---------------------------------------------------------------- starting */
+
+/* U15: the postmaster holds its lock file, and has started nothing.  But it has read pg_control, so it must start over afterwards. */
+pg_noreturn static void rejoin(void)
+{
+	pid_t job = tunnel_start_job(rejoin_at_start, NULL);
+	int status = -1;
+
+	while (job > 0 && waitpid(job, &status, WNOHANG) == 0)
+		if (!pause_unless_stopped(POLL_MS))
+			(void) kill(-job, SIGKILL);
+	execute_again(status == 0 ? 0 : FAILURE_PAUSE_MS);
+	proc_exit(0);
+}
+
+void postmaster_start(void)
+{
+	if (!IsPostmasterEnvironment)
+		ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot run in single-user mode while paxoskv.physical is on"),
+						errdetail("The server would write WAL that its cluster does not know of.")));
+	node_file_open();
+	save_command_line();
+	if (node_file->phase != REJOIN_NONE)
+		rejoin();
+	prepare_restarts();
+	override_settings();
+}
+
+void postmaster_start_as_standby(void)
+{
+	int file = BasicOpenFile(STANDBY_SIGNAL_FILE, O_WRONLY | O_CREAT);
+
+	if (file < 0)
+		ereport(FATAL,
+				(errcode_for_file_access(), errmsg("could not create file \"%s\": %m", STANDBY_SIGNAL_FILE)));
+	(void) close(file);
+	timelines_block_promotion();
+	timelines_drop_last_fillers();
+}

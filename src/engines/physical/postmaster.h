@@ -1,0 +1,23 @@
+/*
+ * postmaster.h - what the postmaster does in physical mode: it always starts as a standby, and restarts under the same process ID (U2, U14).
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_POSTMASTER_H
+#define PAXOSKV_ENGINES_PHYSICAL_POSTMASTER_H
+
+#include "postgres.h"
+
+#include "pg_compat.h"
+
+/* While the library is preloaded.  If a rejoin is pending, this carries it out and starts over. */
+extern void postmaster_start(void);
+/* Whenever shared memory is created, which includes the restart after a crash. */
+extern void postmaster_start_as_standby(void);
+
+/* The rest is for workers.  From now on, the server starts again even after a failure that ends the postmaster. */
+extern void postmaster_note_running(void);
+/* Whether replay needs higher settings than this server has.  A restart raises them. */
+extern bool postmaster_lacks_resources(void);
+/* SIGINT requests a fast shutdown first, and SIGQUIT an immediate one.  If the server is being stopped anyway, it stays down. */
+pg_noreturn extern void postmaster_restart(int signal_number);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_POSTMASTER_H */

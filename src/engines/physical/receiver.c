@@ -1,0 +1,521 @@
+/*
+ * receiver.c - the WAL receiver's connection to the primary, and the fence.
+ *
+ * PostgreSQL's WAL receiver reaches its primary through a table of functions, which we replace in that process.  Our connection uses the
+ * cluster's credentials, and waits until the steward names a primary.  The startup process launches a receiver only when it has replayed
+ * all that pg_wal holds.  So one that is parked there proves both that nothing is being acknowledged, and that replay has ended.
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "replication/walreceiver.h"
+#include "storage/ipc.h"
+#include "storage/procarray.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+
+#include "base/log_limit.h"
+#include "pg_compat.h"
+#include "engines/physical/board.h"
+#include "engines/physical/node_file.h"
+#include "engines/physical/receiver.h"
+#include "engines/physical/senders.h"
+#include "engines/physical/timelines.h"
+#include "serving/term/term.h"
+#include "store/client/replies.h"
+#include "store/client/request.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+
+#define RETRY_MIN_MS 10
+#define RETRY_MAX_MS 1000
+/* A type byte and a length. */
+#define HEADER_BYTES 5
+/* The messages of the streaming replication protocol.  Two of them are followed by a position that matters here. */
+#define WAL_DATA 'w'
+#define KEEPALIVE 'k'
+#define STATUS_UPDATE 'r'
+#define WAL_END_OFFSET(type) ((type) == WAL_DATA ? 9 : 1)
+#define FLUSHED_OFFSET 9
+
+struct WalReceiverConn
+{
+	Link link;
+	const struct control *control;
+	uint64 n_fences;
+	Reply reply;
+	struct wal_position start; /* of the current stream: its timeline, and how far replay had come */
+	uint64 ping;
+	/* The message that is being read. */
+	char header[HEADER_BYTES];
+	int header_length;
+	StringInfoData body;
+};
+
+static WalReceiverConn connection;
+static walrcv_connect_fn next_connect;
+
+#define board (&physical_board->receiver)
+
+static XLogRecPtr get_lsn(const char *bytes)
+{
+	uint64 lsn;
+
+	memcpy(&lsn, bytes, sizeof(lsn));
+	return pg_ntoh64(lsn);
+}
+
+/* ---------------------------------------------------------------- connecting */
+
+static bool is_fenced(void)
+{
+	bool fenced;
+
+	ProcessWalRcvInterrupts();
+	SpinLockAcquire(&board->mutex);
+	fenced = board->n_fences != connection.n_fences;
+	SpinLockRelease(&board->mutex);
+	return fenced;
+}
+
+static bool await(Link *link)
+{
+	while (!is_fenced())
+	{
+		int events = WaitLatchOrSocket(MyLatch, link->awaited | WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, link->socket, -1,
+									   WAIT_EVENT_LIBPQWALRECEIVER_RECEIVE);
+
+		ResetLatch(MyLatch);
+		if ((events & link->awaited) != 0)
+			return true;
+	}
+	return link_fail(link, "That node did not answer.");
+}
+
+static void pause_for(long ms)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, WAIT_EVENT_WAL_RECEIVER_WAIT_START);
+	ResetLatch(MyLatch);
+	ProcessWalRcvInterrupts();
+}
+
+/* A permit is good for one connection, because the position in it is out of date once WAL has arrived. */
+static Permit park(void)
+{
+	for (;;)
+	{
+		Permit permit;
+		bool was_parked;
+
+		SpinLockAcquire(&board->mutex);
+		permit = board->permit;
+		board->permit.term = 0;
+		was_parked = board->is_parked;
+		board->is_parked = permit.term == 0;
+		connection.n_fences = board->n_fences;
+		SpinLockRelease(&board->mutex);
+		if (permit.term != 0)
+			return permit;
+		if (!was_parked)
+			primary_wake(TERM_KEEPER);
+		pause_for(RETRY_MAX_MS);
+	}
+}
+
+static void report_failure(void)
+{
+	static struct log_limit failures;
+	const Link *link = &connection.link;
+
+	SpinLockAcquire(&board->mutex);
+	board->verdict = connection.reply.verdict;
+	board->verdict_term = connection.control->term;
+	SpinLockRelease(&board->mutex);
+	physical_set_trouble(psprintf("This node could not stream WAL from node %u. %s", connection.control->primary_id,
+								  link->failure));
+	if (connection.reply.verdict != VERDICT_NONE || log_limit_pass(&failures, clock_ms(), NULL))
+		ereport(LOG, (errcode(ERRCODE_CONNECTION_FAILURE),
+					  errmsg("paxoskv could not stream WAL from the primary, node %u", connection.control->primary_id),
+					  errdetail_internal("%s", link->failure), link->hint != NULL ? errhint("%s", link->hint) : 0));
+}
+
+/* Keeps trying until it has logged in, the primary has refused its WAL, or the steward has fenced it. */
+static bool log_in(Permit permit, MemoryContext memory)
+{
+	for (long pause_ms = RETRY_MIN_MS; !is_fenced(); pause_ms = Min(2 * pause_ms, RETRY_MAX_MS))
+	{
+		MemoryContextReset(memory);
+		connection.control = physical_read_control();
+		connection.link = (Link){.await = await};
+		connection.reply = (Reply){0};
+		if (connection.control->term != permit.term)
+			return false;
+		if (senders_dial(&connection.link, connection.control, &permit.reach, true) &&
+			senders_read_reply(&connection.link, &connection.reply) != 0)
+			return true;
+		link_close(&connection.link);
+		report_failure();
+		if (connection.reply.verdict != VERDICT_NONE)
+			return false;
+		pause_for(pause_ms);
+	}
+	return false;
+}
+
+/* The startup process launches another receiver. */
+pg_noreturn static void fail(void)
+{
+	if (!is_fenced())
+		report_failure();
+	proc_exit(0);
+}
+
+static char *describe_connection(WalReceiverConn *unused)
+{
+	return psprintf("paxoskv node %u", connection.control->primary_id);
+}
+
+static void describe_sender(WalReceiverConn *unused, char **host, int *port)
+{
+	*host = NULL;
+	*port = 0;
+}
+
+/* ---------------------------------------------------------------- commands */
+
+/* Returns that column of the reply's last row, or NULL.  *type is the message that has ended the reply. */
+static char *read_value(int column, char *type)
+{
+	List *values = NIL;
+
+	connection.reply = (Reply){.values = &values, .column = column};
+	*type = senders_read_reply(&connection.link, &connection.reply);
+	connection.reply.values = NULL;
+	if (*type == 0)
+		fail();
+	return values != NIL ? llast(values) : NULL;
+}
+
+static char *run_command(const char *command, int column, char *type)
+{
+	if (!link_send(&connection.link, 'Q', command, (int) strlen(command) + 1))
+		fail();
+	return read_value(column, type);
+}
+
+/* The primary has admitted this node to the term, so it has the cluster's data, and writes on the term's timeline. */
+static char *identify_system(WalReceiverConn *unused, TimeLineID *timeline)
+{
+	*timeline = (TimeLineID) connection.control->term;
+	return psprintf(UINT64_FORMAT, connection.control->system_id);
+}
+
+/* A primary that was cloned has only its own history file, but that contains those of its ancestors. */
+static void read_history(WalReceiverConn *unused, TimeLineID timeline, char **name, char **content, int *length)
+{
+	char type;
+
+	*content = run_command(psprintf("TIMELINE_HISTORY " UINT64_FORMAT, connection.control->term), 1, &type);
+	if (*content == NULL)
+		elog(ERROR, "the primary has sent no timeline history");
+	if (timeline != connection.control->term)
+		*content = timelines_derive_history(*content, timeline);
+	*length = (int) strlen(*content);
+	*name = palloc(MAXFNAMELEN);
+	TLHistoryFileName(*name, timeline);
+}
+
+static bool start_streaming(WalReceiverConn *unused, const WalRcvStreamOptions *options)
+{
+	char type;
+
+	connection.start = (struct wal_position){options->proto.physical.startpointTLI, GetXLogReplayRecPtr(NULL)};
+	(void) run_command(psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(options->startpoint),
+								connection.start.timeline),
+					   0, &type);
+	SpinLockAcquire(&board->mutex);
+	board->is_streaming = true;
+	board->received_ms = boot_clock_ms();
+	SpinLockRelease(&board->mutex);
+	physical_set_trouble("");
+	return type != REPLY_READY_FOR_QUERY;
+}
+
+/* Naming the newest timeline makes the receiver fetch all history files at once. */
+static void end_streaming(WalReceiverConn *unused, TimeLineID *next)
+{
+	char type;
+
+	if (!link_send(&connection.link, 'c', "", 0))
+		fail();
+	(void) read_value(0, &type);
+	*next = (TimeLineID) connection.control->term;
+}
+
+static void disconnect(WalReceiverConn *unused)
+{
+	link_close(&connection.link);
+}
+
+/* ---------------------------------------------------------------- the stream */
+
+/* Returns whether all bytes have arrived. */
+static bool read_some(char *bytes, int *length, int wanted)
+{
+	while (*length < wanted)
+	{
+		ssize_t n = link_read(&connection.link, bytes + *length, (size_t) (wanted - *length));
+
+		if (n < 0 && !link_fail(&connection.link, "That node closed the connection."))
+			fail();
+		if (n == 0)
+			return false;
+		*length += (int) n;
+	}
+	return true;
+}
+
+/* Returns the type of the next message, or 0 if that has not arrived completely. */
+static char read_message(void)
+{
+	StringInfo body = &connection.body;
+	uint32 length;
+
+	if (connection.header_length == 0)
+		resetStringInfo(body);
+	if (!read_some(connection.header, &connection.header_length, HEADER_BYTES))
+		return 0;
+	memcpy(&length, connection.header + 1, sizeof(length));
+	length = pg_ntoh32(length) - sizeof(length);
+	enlargeStringInfo(body, (int) length - body->len);
+	if (!read_some(body->data, &body->len, (int) length))
+		return 0;
+	body->data[length] = '\0';
+	connection.header_length = 0;
+	return connection.header[0];
+}
+
+static void note_message(const StringInfoData *message)
+{
+	char type = message->data[0];
+	uint64 now_ms = boot_clock_ms();
+
+	if (message->len < WAL_END_OFFSET(type) + (int) sizeof(XLogRecPtr))
+		return;
+	SpinLockAcquire(&board->mutex);
+	board->primary_lsn = get_lsn(message->data + WAL_END_OFFSET(type));
+	if (type == WAL_DATA)
+		board->received_ms = now_ms;
+	else
+		board->pings_answered = Max(board->pings_answered, connection.ping);
+	SpinLockRelease(&board->mutex);
+}
+
+static int receive(WalReceiverConn *unused, char **bytes, pgsocket *socket)
+{
+	char type;
+
+	*socket = connection.link.socket;
+	if (is_fenced())
+		proc_exit(0);
+	while ((type = read_message()) != 0 && type != 'd' && type != 'c')
+	{
+		/* The primary ends the stream this way when it shuts down. */
+		if (type == REPLY_COMMAND_COMPLETE)
+			proc_exit(0);
+		if (!senders_take_message(&connection.link, type, &connection.body, &connection.reply))
+			fail();
+	}
+	if (type != 'd')
+		return type == 0 ? 0 : -1;
+	note_message(&connection.body);
+	*bytes = connection.body.data;
+	return connection.body.len;
+}
+
+/*
+ * U17: a sender breaks off only at the end of a record or of a page, so any other position is one at which replay can end.  The last byte of
+ * a status update asks for a keepalive.
+ */
+static void send_message(WalReceiverConn *unused, const char *bytes, int length)
+{
+	char message[64] = {'d'};
+	uint32 header = pg_hton32(length + sizeof(header));
+
+	if (HEADER_BYTES + length > (int) sizeof(message))
+		elog(ERROR, "unexpected message of %d bytes for the primary", length);
+	memcpy(message + 1, &header, sizeof(header));
+	memcpy(message + HEADER_BYTES, bytes, length);
+	if (bytes[0] == STATUS_UPDATE)
+	{
+		XLogRecPtr flushed = get_lsn(bytes + FLUSHED_OFFSET);
+
+		if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)
+			node_file_note((struct wal_position){connection.start.timeline, flushed});
+		SpinLockAcquire(&board->mutex);
+		if (board->pings_asked > connection.ping)
+			message[HEADER_BYTES + length - 1] = 1;
+		connection.ping = board->pings_asked;
+		SpinLockRelease(&board->mutex);
+	}
+	/* An exiting receiver must not wait for anything. */
+	if (!proc_exit_inprogress && !link_send_bytes(&connection.link, message, HEADER_BYTES + length))
+		fail();
+}
+
+/* ---------------------------------------------------------------- taking over the receiver */
+
+static void detach(int code, Datum argument)
+{
+	SpinLockAcquire(&board->mutex);
+	board->procno = NO_PROC;
+	board->is_parked = board->is_streaming = false;
+	SpinLockRelease(&board->mutex);
+}
+
+/* The workers of subscriptions use the same table.  A function that a later version calls in the receiver is missing here, and crashes it. */
+static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_PARAMETERS, const char *name, char **error)
+{
+	static WalReceiverFunctionsType functions = {.walrcv_get_conninfo = describe_connection,
+												 .walrcv_get_senderinfo = describe_sender,
+												 .walrcv_identify_system = identify_system,
+												 .walrcv_readtimelinehistoryfile = read_history,
+												 .walrcv_startstreaming = start_streaming,
+												 .walrcv_endstreaming = end_streaming,
+												 .walrcv_receive = receive,
+												 .walrcv_send = send_message,
+												 .walrcv_disconnect = disconnect};
+	MemoryContext memory;
+
+	if (MyBackendType != B_WAL_RECEIVER)
+		return next_connect(conninfo, COMPAT_CONNECT_ARGUMENTS, name, error);
+	WalReceiverFunctions = &functions;
+	before_shmem_exit(detach, (Datum) 0);
+	SpinLockAcquire(&board->mutex);
+	board->procno = compat_my_procno();
+	SpinLockRelease(&board->mutex);
+	initStringInfo(&connection.body);
+	memory = AllocSetContextCreate(TopMemoryContext, "paxoskv WAL receiver", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(memory);
+	while (!log_in(park(), memory))
+		continue;
+	return &connection;
+}
+
+void receiver_install(void)
+{
+	static WalReceiverFunctionsType functions;
+
+	load_file("libpqwalreceiver", false);
+	functions = *WalReceiverFunctions;
+	next_connect = functions.walrcv_connect;
+	functions.walrcv_connect = connect_to_primary;
+	WalReceiverFunctions = &functions;
+}
+
+/* ---------------------------------------------------------------- for other processes */
+
+static uint32 wait_event_of(int procno)
+{
+	return *(volatile uint32 *) &GetPGProcByNumber(procno)->wait_event_info;
+}
+
+static bool is_of_class(uint32 event, uint32 class)
+{
+	return event >> 24 == class >> 24;
+}
+
+/* U4: an election must not wait for max_standby_streaming_delay.  Relays are in no transaction, so they are spared. */
+static void cancel_readers_in_the_way(void)
+{
+	for (int i = MaxBackends; i < MaxBackends + NUM_AUXILIARY_PROCS; i++)
+	{
+		uint32 event = wait_event_of(i);
+
+		if (event != WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT && !is_of_class(event, PG_WAIT_LOCK) &&
+			!is_of_class(event, PG_WAIT_BUFFERPIN))
+			continue;
+		for (VirtualTransactionId *reader = GetConflictingVirtualXIDs(InvalidTransactionId, InvalidOid);
+			 VirtualTransactionIdIsValid(*reader); reader++)
+			(void) CancelVirtualTransaction(*reader, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT);
+	}
+}
+
+void receiver_fence(void)
+{
+	int procno;
+
+	SpinLockAcquire(&board->mutex);
+	board->permit.term = 0;
+	board->n_fences++;
+	procno = board->procno;
+	SpinLockRelease(&board->mutex);
+	shmem_wake_proc(procno);
+	SetRecoveryPause(false);
+	cancel_readers_in_the_way();
+}
+
+void receiver_follow(uint64 term, struct wal_position reach)
+{
+	int procno;
+
+	SpinLockAcquire(&board->mutex);
+	board->permit = (Permit){term, reach};
+	procno = board->procno;
+	SpinLockRelease(&board->mutex);
+	shmem_wake_proc(procno);
+}
+
+bool receiver_describe(struct steward_facts *facts)
+{
+	ReceiverBoard copy;
+
+	SpinLockAcquire(&board->mutex);
+	copy = *board;
+	SpinLockRelease(&board->mutex);
+	facts->verdict = copy.verdict_term == facts->control->term ? copy.verdict : VERDICT_NONE;
+	facts->is_streaming = copy.is_streaming;
+	facts->received.lsn = GetWalRcvFlushRecPtr(NULL, &facts->received.timeline);
+	/* A slow disk here is no reason to blame the primary. */
+	facts->received_ms = copy.procno != NO_PROC && is_of_class(wait_event_of(copy.procno), PG_WAIT_IO)
+							 ? facts->now_ms
+							 : copy.received_ms;
+	return copy.is_parked && copy.permit.term == 0;
+}
+
+/* Returns the end of the WAL that the primary has sent, or 0. */
+static XLogRecPtr ping(uint64 deadline)
+{
+	XLogRecPtr lsn = 0;
+	uint64 number;
+
+	SpinLockAcquire(&board->mutex);
+	number = ++board->pings_asked;
+	SpinLockRelease(&board->mutex);
+	while (lsn == 0 && request_time_left(deadline) > 0)
+	{
+		WalRcvForceReply();
+		term_sleep(1);
+		SpinLockAcquire(&board->mutex);
+		lsn = board->pings_answered >= number ? board->primary_lsn : 0;
+		SpinLockRelease(&board->mutex);
+	}
+	return lsn;
+}
+
+/* A sender answers before it looks for new WAL, so only the second answer covers all that was committed before the call. */
+bool receiver_catch_up(uint64 deadline)
+{
+	XLogRecPtr lsn = ping(deadline) != 0 ? ping(deadline) : 0;
+
+	/* The primary's position can be in the middle of a record, which the next one completes. */
+	while (lsn != 0 && GetXLogReplayRecPtr(NULL) < lsn && request_time_left(deadline) > 0)
+		term_sleep(1);
+	AcceptInvalidationMessages();
+	return lsn != 0 && GetXLogReplayRecPtr(NULL) >= lsn;
+}

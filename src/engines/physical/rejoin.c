@@ -1,0 +1,419 @@
+/*
+ * rejoin.c - rewinds the data directory, or replaces it with a clone.
+ *
+ * Both programs work in a staging directory, because they would also copy or delete the log, the configuration and the keys.  Only
+ * PostgreSQL's own data moves between there and the data directory, by renaming.  pg_control moves last, and is never missing, because the
+ * postmaster reads it before it loads this library.  Each phase is recorded before it begins, and can be repeated.
+ */
+#include "postgres.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "common/controldata_utils.h"
+#include "common/file_perm.h"
+#include "common/relpath.h"
+#include "common/string.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+
+#include "pg_compat.h"
+#include "engines/physical/node_file.h"
+#include "engines/physical/rejoin.h"
+#include "engines/physical/tunnel.h"
+#include "store/shared/settings.h"
+
+#define STAGE NODE_DIRECTORY "/stage"
+/* pg_wal and each tablespace can be on a file system of its own, so they have their stages inside them. */
+#define INNER_STAGE "pgsql_tmp_stage"
+#define WAL_STAGE XLOGDIR "/" INNER_STAGE
+#define TABLESPACES "pg_tblspc"
+
+/* These move as a whole.  The other directories are emptied at each start, except for "global" and pg_wal. */
+static const char *const directories[] = {"base",    "pg_commit_ts", "pg_logical", "pg_multixact", "pg_replslot", "pg_serial",
+										  "pg_stat", "pg_subtrans",  TABLESPACES,  "pg_twophase",  "pg_xact"};
+
+/* ---------------------------------------------------------------- files */
+
+static bool exists(const char *path)
+{
+	struct stat status;
+
+	if (lstat(path, &status) == 0)
+		return true;
+	if (errno != ENOENT)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not stat file \"%s\": %m", path)));
+	return false;
+}
+
+static char *join(const char *directory, const char *name)
+{
+	return psprintf("%s/%s", directory, name);
+}
+
+/* Returns NIL if the directory is missing. */
+static List *names_in(const char *path)
+{
+	DIR *directory = exists(path) ? AllocateDir(path) : NULL;
+	List *names = NIL;
+
+	if (directory == NULL && errno == ENOENT)
+		return NIL;
+	for (struct dirent *entry; (entry = ReadDir(directory, path)) != NULL;)
+		if (entry->d_name[0] != '.' && strcmp(entry->d_name, "lost+found") != 0)
+			names = lappend(names, pstrdup(entry->d_name));
+	(void) FreeDir(directory);
+	return names;
+}
+
+/* Returns NULL unless that is a symbolic link. */
+static char *link_target(const char *path)
+{
+	char target[MAXPGPATH];
+	ssize_t length = readlink(path, target, sizeof(target));
+
+	return length > 0 ? pnstrdup(target, length) : NULL;
+}
+
+/* This follows no symbolic link. */
+static void remove_tree(const char *path)
+{
+	if (unlink(path) != 0 && errno != ENOENT && !rmtree(path, true))
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not remove directory \"%s\"", path)));
+}
+
+static void move(const char *from, const char *to)
+{
+	if (exists(from) && rename(from, to) != 0)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not rename file \"%s\" to \"%s\": %m", from, to)));
+}
+
+/* Moves all entries but one to another directory, or removes them if that is NULL. */
+static void move_entries(const char *from, const char *to, const char *except)
+{
+	ListCell *cell;
+
+	foreach (cell, names_in(from))
+		if (strcmp(lfirst(cell), except) != 0 && to != NULL)
+			move(join(from, lfirst(cell)), join(to, lfirst(cell)));
+		else if (strcmp(lfirst(cell), except) != 0)
+			remove_tree(join(from, lfirst(cell)));
+}
+
+static void make_link(const char *target, const char *path)
+{
+	const char *temporary = NODE_DIRECTORY "/link";
+
+	(void) unlink(temporary);
+	if (symlink(target, temporary) != 0)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not create symbolic link \"%s\": %m", path)));
+	move(temporary, path);
+}
+
+static void make_directory(const char *path)
+{
+	if (pg_mkdir_p(pstrdup(path), pg_dir_create_mode) != 0)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not create directory \"%s\": %m", path)));
+}
+
+static void sync_directories(void)
+{
+	static const char *const changed[] = {".", "global", XLOGDIR, TABLESPACES, NODE_DIRECTORY, STAGE, STAGE "/global"};
+
+	for (size_t i = 0; i < lengthof(changed); i++)
+		if (exists(changed[i]))
+			fsync_fname(changed[i], true);
+}
+
+/* ---------------------------------------------------------------- phases */
+
+static ControlFileData *read_control_file(void)
+{
+	bool is_intact;
+
+	/* The postmaster has verified its checksum. */
+	return get_controlfile(".", &is_intact);
+}
+
+/* A test can suspend a rejoin at the start of each phase, to kill it there.  No reload reaches this process. */
+static void enter(RejoinPhase phase)
+{
+	sync_directories();
+	node_file_sync();
+	node_file->phase = phase;
+	node_file_sync();
+	while (strstr(paxoskv_suspend_at, psprintf("rejoin_phase_%d", phase)) != NULL)
+	{
+		ereport(LOG, (errmsg_internal("paxoskv is suspended at rejoin_phase_%d", phase)));
+		pg_usleep(1000000);
+	}
+}
+
+static void remove_stage(void)
+{
+	remove_tree(STAGE);
+	remove_tree(WAL_STAGE);
+}
+
+/* The links to the tablespaces remain. */
+static void remove_data(void)
+{
+	ListCell *cell;
+
+	foreach (cell, names_in(TABLESPACES))
+	{
+		char *path = join(TABLESPACES, lfirst(cell));
+		char *location = link_target(path);
+
+		remove_tree(location != NULL ? join(path, TABLESPACE_VERSION_DIRECTORY) : path);
+		if (location != NULL && access(path, F_OK) == 0)
+			fsync_fname(path, true);
+	}
+	for (size_t i = 0; i < lengthof(directories); i++)
+		if (strcmp(directories[i], TABLESPACES) != 0)
+			remove_tree(directories[i]);
+	move_entries("global", NULL, "pg_control");
+	move_entries(XLOGDIR, NULL, INNER_STAGE);
+	remove_tree(BACKUP_LABEL_FILE);
+	remove_tree(TABLESPACE_MAP);
+}
+
+static void unstage_tablespace(const char *path)
+{
+	char *stage = link_target(path);
+	char *location;
+
+	if (stage == NULL || !pg_str_endswith(stage, "/" INNER_STAGE))
+		return;
+	location = pnstrdup(stage, strlen(stage) - strlen("/" INNER_STAGE));
+	move(join(stage, TABLESPACE_VERSION_DIRECTORY), join(location, TABLESPACE_VERSION_DIRECTORY));
+	remove_tree(stage);
+	fsync_fname(location, true);
+	make_link(location, path);
+}
+
+/* Moves everything but pg_control and backup_label from the stage into the data directory. */
+static void unstage_data(void)
+{
+	ListCell *cell;
+
+	for (size_t i = 0; i < lengthof(directories); i++)
+		if (!exists(directories[i]))
+			move(join(STAGE, directories[i]), directories[i]);
+	move_entries(STAGE "/global", "global", "pg_control");
+	move_entries(WAL_STAGE, XLOGDIR, "");
+	foreach (cell, names_in(TABLESPACES))
+		unstage_tablespace(join(TABLESPACES, lfirst(cell)));
+}
+
+/* ---------------------------------------------------------------- rewinding */
+
+void rejoin_order_rewind(const struct control *control, struct wal_position replayed)
+{
+	node_file->control_length = control_encode(control, node_file->control);
+	node_file->replayed = replayed;
+	node_file->system_id = GetSystemIdentifier();
+	enter(REJOIN_ORDERED);
+}
+
+/*
+ * pg_rewind takes the end of the WAL from pg_control, where it only covers the pages that were written.  It would leave diverged WAL
+ * behind that point in place.  Version 15 also takes the timeline from the last checkpoint, which may have been on an earlier one (U18).
+ */
+static void stage_data(ControlFileData *file)
+{
+	int copy;
+
+	make_directory(STAGE "/global");
+	for (size_t i = 0; i < lengthof(directories); i++)
+		move(directories[i], join(STAGE, directories[i]));
+	move_entries("global", STAGE "/global", "pg_control");
+	make_link(join(DataDir, XLOGDIR), STAGE "/" XLOGDIR);
+	file->minRecoveryPoint = node_file->replayed.lsn;
+	file->minRecoveryPointTLI = node_file->replayed.timeline;
+	if (COMPAT_REWIND_GOES_BY_CHECKPOINT)
+		file->checkPointCopy.ThisTimeLineID = node_file->replayed.timeline;
+	if ((copy = BasicOpenFile(STAGE "/" XLOG_CONTROL_FILE, O_WRONLY | O_CREAT)) >= 0)
+		(void) close(copy);
+	update_controlfile(STAGE, file, true);
+}
+
+/* U18: until its first checkpoint, the primary's pg_control names the timeline that it has left. */
+static bool is_source_ready(const struct control *control)
+{
+	List *values;
+
+	return tunnel_query(control, "SELECT timeline_id FROM pg_catalog.pg_control_checkpoint()", &values) &&
+		   (!COMPAT_REWIND_GOES_BY_CHECKPOINT || strtoul(linitial(values), NULL, 10) == control->term ||
+			tunnel_query(control, "CHECKPOINT", &values));
+}
+
+static bool run_pg_rewind(const struct control *control, bool is_dry_run)
+{
+	List *words = list_make4("pg_rewind", "--no-ensure-shutdown", "--target-pgdata=" STAGE,
+							 "--source-server=" TUNNEL_CONNINFO);
+
+	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words);
+}
+
+/* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
+static RejoinPhase rewind_data(void)
+{
+	struct control *control = palloc(sizeof(*control));
+	ControlFileData *file = read_control_file();
+
+	if (file->state != DB_SHUTDOWNED_IN_RECOVERY ||
+		!control_decode(control, node_file->control, node_file->control_length) || !is_source_ready(control))
+		return REJOIN_NONE;
+	remove_stage();
+	enter(REJOIN_UNDO);
+	stage_data(file);
+	if (!run_pg_rewind(control, true))
+	{
+		node_file->cannot_rewind = is_source_ready(control);
+		return REJOIN_UNDO;
+	}
+	enter(REJOIN_TAINTED);
+	if (!run_pg_rewind(control, false))
+		return REJOIN_TAINTED;
+	/* Without a label, pg_rewind has found nothing to do, although the primary has refused this WAL. */
+	if ((node_file->cannot_rewind = !exists(STAGE "/" BACKUP_LABEL_FILE)))
+		return REJOIN_UNDO;
+	ereport(LOG, (errmsg("paxoskv has rewound the data directory")));
+	return REJOIN_MOVING;
+}
+
+/* The server cannot run on half-rewound data, but its vote may be needed before there is a primary to clone.  So it gets an empty database. */
+static RejoinPhase discard_data(void)
+{
+	unstage_data();
+	remove_data();
+	remove_stage();
+	if (!tunnel_run(NULL, list_make5("initdb", "--no-locale", "--auth=reject", "--pgdata=" STAGE,
+									 psprintf("--waldir=%s/" WAL_STAGE, DataDir))))
+		ereport(FATAL, (errmsg("paxoskv could not create an empty database in place of the half-rewound one")));
+	node_file->is_disowned = true;
+	ereport(LOG, (errmsg("paxoskv has discarded the data directory, because its rewind was interrupted"),
+				  errdetail("The node will clone the primary.")));
+	return REJOIN_MOVING;
+}
+
+/* ---------------------------------------------------------------- cloning */
+
+static void append_escaped(StringInfo option, const char *path)
+{
+	for (; *path != '\0'; path++)
+		appendStringInfo(option, *path == '=' ? "\\%c" : "%c", *path);
+}
+
+/* Returns the option that stages a tablespace, given as "OID path".  One that this node has already stays where it is here. */
+static char *map_tablespace(char *row)
+{
+	char *path = strchr(row, ' ') + 1;
+	char *location = link_target(psprintf(TABLESPACES "/%u", atooid(row)));
+	StringInfo option = makeStringInfo();
+
+	if (location == NULL && exists(join(location = path, TABLESPACE_VERSION_DIRECTORY)))
+	{
+		bool is_ours = false;
+		ListCell *cell;
+
+		foreach (cell, names_in(TABLESPACES))
+		{
+			const char *other = link_target(join(TABLESPACES, lfirst(cell)));
+
+			is_ours |= other != NULL && strcmp(other, path) == 0;
+		}
+		if (!is_ours)
+			ereport(FATAL, (errcode(ERRCODE_OBJECT_IN_USE),
+							errmsg("paxoskv cannot clone the tablespace in \"%s\"", path),
+							errdetail("That directory has the files of another server."),
+							errhint("Remove them, or create the symbolic link \"%s/" TABLESPACES "/%u\" to an empty directory.",
+									DataDir, atooid(row))));
+	}
+	remove_tree(join(location, INNER_STAGE));
+	appendStringInfoString(option, "--tablespace-mapping=");
+	append_escaped(option, path);
+	appendStringInfoChar(option, '=');
+	append_escaped(option, join(location, INNER_STAGE));
+	return option->data;
+}
+
+/* A page with a bad checksum on the primary is no reason to leave the cluster without a standby. */
+bool rejoin_stage_clone(const struct control *control)
+{
+	List *words = list_make5("pg_basebackup", "--dbname=" TUNNEL_CONNINFO, "--pgdata=" STAGE, "--checkpoint=fast",
+							 psprintf("--waldir=%s/" WAL_STAGE, DataDir));
+	List *tablespaces;
+	ListCell *cell;
+	bool is_staged;
+
+	remove_stage();
+	if (!tunnel_query(control,
+					  "SET search_path = pg_catalog; SELECT concat(oid, ' ', path) "
+					  "FROM pg_tablespace, pg_tablespace_location(oid) AS path WHERE path LIKE '/%'",
+					  &tablespaces))
+		return false;
+	foreach (cell, tablespaces)
+		words = lappend(words, map_tablespace(lfirst(cell)));
+	is_staged = tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums")));
+	if (!is_staged)
+		remove_stage();
+	return is_staged;
+}
+
+void rejoin_order_install(void)
+{
+	node_file->system_id = GetSystemIdentifier();
+	enter(REJOIN_STAGED);
+}
+
+static RejoinPhase make_room_for_clone(void)
+{
+	remove_data();
+	remove_tree(TABLESPACES);
+	remove_tree(REPLACE_SIGNAL_FILE);
+	node_file->is_disowned = node_file->cannot_rewind = false;
+	ereport(LOG, (errmsg("paxoskv has replaced the data directory with a clone")));
+	return REJOIN_MOVING;
+}
+
+/* ---------------------------------------------------------------- at the server's start */
+
+static RejoinPhase take_step(void)
+{
+	/* U20: somebody may have put other data here while the server was down. */
+	if (node_file->phase != REJOIN_MOVING && read_control_file()->system_identifier != node_file->system_id)
+		return REJOIN_NONE;
+	switch ((RejoinPhase) node_file->phase)
+	{
+		case REJOIN_ORDERED:
+			return rewind_data();
+		case REJOIN_TAINTED:
+			return discard_data();
+		case REJOIN_STAGED:
+			return make_room_for_clone();
+		case REJOIN_MOVING:
+			unstage_data();
+			move(STAGE "/" BACKUP_LABEL_FILE, BACKUP_LABEL_FILE);
+			sync_directories();
+			move(STAGE "/" XLOG_CONTROL_FILE, XLOG_CONTROL_FILE);
+			break;
+		case REJOIN_UNDO:
+			unstage_data();
+			break;
+		case REJOIN_NONE:
+			break;
+	}
+	return REJOIN_NONE;
+}
+
+bool rejoin_at_start(const struct control *unused)
+{
+	while (node_file->phase != REJOIN_NONE)
+		enter(take_step());
+	remove_stage();
+	return true;
+}

@@ -1,0 +1,22 @@
+/*
+ * rejoin.h - makes a node's data fit to follow the primary again, by pg_rewind or pg_basebackup (U15, U18, U20).
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_REJOIN_H
+#define PAXOSKV_ENGINES_PHYSICAL_REJOIN_H
+
+#include "postgres.h"
+
+#include "engines/physical/rules/control.h"
+
+/* The operator creates this file in the data directory to permit replacing data that is not the cluster's. */
+#define REPLACE_SIGNAL_FILE "paxoskv_replace.signal"
+
+/* A job that stages a copy of the primary, while the server runs. */
+extern bool rejoin_stage_clone(const struct control *control);
+/* For the steward, which then restarts the server. */
+extern void rejoin_order_install(void);
+extern void rejoin_order_rewind(const struct control *control, struct wal_position replayed);
+/* A job that carries out either order, before the server starts.  It can be killed at any point.  The argument is unused. */
+extern bool rejoin_at_start(const struct control *unused);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_REJOIN_H */

@@ -1,0 +1,351 @@
+/*
+ * senders.c - admits other nodes on the primary, and decides whose acknowledgments end a commit.
+ *
+ * Each WAL sender computes the quorum from its own copy of synchronous_standby_names, and from the senders whose copies match their names.
+ * So a voter's sender sets "ANY n (*)" for itself when it is admitted, and no file, reload or name of an application is involved.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xlog.h"
+#include "catalog/pg_authid.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "replication/syncrep.h"
+#include "replication/walsender.h"
+#include "replication/walsender_private.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+
+#include "pg_compat.h"
+#include "engines/physical/board.h"
+#include "engines/physical/senders.h"
+#include "engines/physical/timelines.h"
+#include "serving/guard/relay_role.h"
+#include "serving/relay/dial.h"
+#include "serving/term/term.h"
+#include "store/client/replies.h"
+#include "store/client/request.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+
+/* The version, the term, the store ID, and the position from which to stream, whose timeline is 0 for a copy. */
+#define REQUEST_FORMAT(store) "1 %llu " store " %u %llu"
+#define STORE_DIGITS (2 * sizeof(struct paxos_id))
+/* Only other nodes get these.  The second one is also PostgreSQL's, for a WAL segment that has been removed. */
+#define SQLSTATE_DIVERGED "55K01"
+#define SQLSTATE_TOO_OLD "58P01"
+#define POLL_MS 5
+#define ROLE_CHECK_MS 1000
+
+static char *store_text(const struct control *control, uint32 node_id)
+{
+	int place = control_place(control, node_id);
+	char *text = palloc0(STORE_DIGITS + 1);
+
+	if (place >= 0)
+		(void) hex_encode((const char *) &control->config.members[place].store_id, sizeof(struct paxos_id), text);
+	return text;
+}
+
+/* ---------------------------------------------------------------- on the node that logs in */
+
+bool senders_dial(Link *link, const struct control *control, const struct wal_position *reach, bool is_replication)
+{
+	int primary = control_place(control, control->primary_id);
+	const char *request = psprintf(REQUEST_FORMAT("%s"), (unsigned long long) control->term,
+								   store_text(control, (uint32) paxoskv_node_id), reach != NULL ? reach->timeline : 0,
+								   (unsigned long long) (reach != NULL ? reach->lsn : 0));
+
+	return dial_peer(link, &control->config, control->primary_id,
+					 primary >= 0 ? control->nodes[primary].report.address : "", request, is_replication);
+}
+
+bool senders_take_message(Link *link, char type, StringInfo body, Reply *reply)
+{
+	if (type == REPLY_ERROR)
+	{
+		const char *sqlstate = reply_field(body->data, PG_DIAG_SQLSTATE);
+
+		if (reply != NULL && strcmp(sqlstate, SQLSTATE_DIVERGED) == 0)
+			reply->verdict = VERDICT_DIVERGED;
+		else if (reply != NULL && strcmp(sqlstate, SQLSTATE_TOO_OLD) == 0)
+			reply->verdict = VERDICT_TOO_OLD;
+		return link_fail(link, "That node reported: %s.", reply_field(body->data, PG_DIAG_MESSAGE_PRIMARY));
+	}
+	if (type != 'D' || reply == NULL || reply->values == NULL)
+		return true;
+	(void) pq_getmsgint(body, 2);
+	for (int i = 0; i <= reply->column; i++)
+	{
+		int length = (int) pq_getmsgint(body, 4);
+		const char *value = pq_getmsgbytes(body, Max(length, 0));
+
+		if (i == reply->column)
+			*reply->values = lappend(*reply->values, pnstrdup(value, Max(length, 0)));
+	}
+	return true;
+}
+
+char senders_read_reply(Link *link, Reply *reply)
+{
+	StringInfoData body;
+	char type;
+
+	while (link_receive(link, &type, &body) && senders_take_message(link, type, &body, reply))
+		if (type == REPLY_READY_FOR_QUERY || type == 'W')
+			return type;
+	return 0;
+}
+
+/* ---------------------------------------------------------------- admitting a node */
+
+pg_noreturn static void refuse(uint64 term)
+{
+	ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+					errmsg("node %d is not serving as the primary of term " UINT64_FORMAT, paxoskv_node_id, term)));
+}
+
+/* The other node may have learned of the term before this one has ended its recovery. */
+static void pause_or_refuse(uint64 term, uint64 deadline)
+{
+	uint64 known;
+
+	(void) board_read_term(&known);
+	if (known > term || request_time_left(deadline) == 0)
+		refuse(term);
+	term_sleep(POLL_MS);
+}
+
+/* The entry must not become free while other senders still count this one. */
+static void release_entry(int code, Datum entry)
+{
+	SendersBoard *board = &physical_board->senders;
+
+	SpinLockAcquire(&MyWalSnd->mutex);
+	MyWalSnd->sync_standby_priority = 0;
+	SpinLockRelease(&MyWalSnd->mutex);
+	SpinLockAcquire(&board->mutex);
+	*(Sender *) DatumGetPointer(entry) = (Sender){0};
+	SpinLockRelease(&board->mutex);
+	primary_wake(TERM_KEEPER);
+}
+
+static bool is_admitted(const SendersBoard *board, uint32 node_id)
+{
+	return board->term != 0 && (board->only_id == 0 || board->only_id == node_id);
+}
+
+/* Two senders of one node would count twice, so this terminates the older one and fails. */
+static bool try_take_entry(uint64 term, uint32 node_id)
+{
+	SendersBoard *board = &physical_board->senders;
+	Sender *entry = NULL;
+	pid_t older = 0;
+	int quorum = 0;
+
+	SpinLockAcquire(&board->mutex);
+	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+	{
+		if (board->senders[i].node_id == 0)
+			entry = &board->senders[i];
+		else if (board->senders[i].node_id == node_id)
+			older = board->senders[i].pid;
+		if (board->voter_ids[i] == node_id)
+			quorum = board->quorum;
+	}
+	if (older != 0 || board->term != term || !is_admitted(board, node_id))
+		entry = NULL;
+	if (entry != NULL)
+		*entry = (Sender){node_id, MyProcPid, MyWalSnd};
+	SpinLockRelease(&board->mutex);
+	if (older != 0)
+		(void) kill(older, SIGTERM);
+	if (entry == NULL)
+		return false;
+	on_shmem_exit(release_entry, PointerGetDatum(entry));
+	if (quorum > 0)
+		SetConfigOption("synchronous_standby_names", psprintf("ANY %d (*)", quorum), PGC_SIGHUP, PGC_S_OVERRIDE);
+	return true;
+}
+
+/* U8: a standby's first reply is a position without a timeline, and would acknowledge WAL that it has never received. */
+static void check_prefix(uint32 node_id, struct wal_position reach)
+{
+	const char *code = SQLSTATE_DIVERGED;
+
+	if (!timelines_contain(reach))
+		ereport(FATAL, (errcode(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
+						errmsg("the WAL of node %u has diverged from the primary's", node_id),
+						errdetail("It ends at %X/%X on timeline %u.", LSN_FORMAT_ARGS(reach.lsn), reach.timeline)));
+}
+
+/* A node can read all files anyway.  The bootstrap superuser is often barred from logging in. */
+static void become_superuser(Port *port)
+{
+	Relation catalog = table_open(AuthIdRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	Oid oldest = OID_MAX;
+
+	for (HeapTuple tuple; HeapTupleIsValid(tuple = systable_getnext(scan));)
+	{
+		Form_pg_authid role = (Form_pg_authid) GETSTRUCT(tuple);
+
+		if (!role->rolsuper || !role->rolcanlogin || role->oid > oldest)
+			continue;
+		oldest = role->oid;
+		/* InitPostgres() holds a pointer to this string, which is as long as a name can be. */
+		strlcpy(port->user_name, NameStr(role->rolname), sizeof(RELAY_ROLE));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+}
+
+void senders_admit(Port *port, uint32 node_id, const char *request)
+{
+	uint64 deadline = request_deadline();
+	char store[STORE_DIGITS + 1];
+	struct wal_position reach;
+	unsigned long long term;
+	unsigned long long lsn;
+
+	StaticAssertStmt(STORE_DIGITS == 32, "the format has the length of a store ID");
+	if (sscanf(request, REQUEST_FORMAT("%32s"), &term, store, &reach.timeline, &lsn) != 4 ||
+		(reach.timeline != 0 && !am_walsender))
+		ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid request from node %u", node_id)));
+	reach.lsn = lsn;
+	while (RecoveryInProgress())
+		pause_or_refuse(term, deadline);
+	/* F1: a server that has been replaced may still be running under the same node ID. */
+	if (GetWALInsertionTimeLine() != term || strcmp(store, store_text(physical_read_control(), node_id)) != 0)
+		refuse(term);
+	if (reach.timeline != 0)
+	{
+		check_prefix(node_id, reach);
+		while (!try_take_entry(term, node_id))
+			pause_or_refuse(term, deadline);
+	}
+	am_db_walsender = false;
+	become_superuser(port);
+}
+
+/* ---------------------------------------------------------------- the relay role */
+
+void senders_repair_role(void)
+{
+	uint64 checked_ms = pg_atomic_read_u64(&physical_board->role_checked_ms);
+
+	if (!RecoveryInProgress() && clock_ms() > checked_ms + ROLE_CHECK_MS &&
+		pg_atomic_compare_exchange_u64(&physical_board->role_checked_ms, &checked_ms, clock_ms()))
+		(void) worker_launch(ROLE_KEEPER);
+}
+
+/* No standby can log in until this has committed, so it does not wait for them. */
+void paxoskv_role_keeper_main(Datum argument)
+{
+	worker_start(NULL);
+	worker_begin_transaction("maintaining the relay role");
+	relay_role_maintain();
+	worker_end_transaction();
+}
+
+/* ---------------------------------------------------------------- counting */
+
+/* PostgreSQL never lowers these positions, and has no function that ends waits without a standby. */
+static void set_acknowledged(XLogRecPtr lsn)
+{
+	LWLockAcquire(SyncRepLock, LW_EXCLUSIVE);
+	for (int mode = 0; mode < NUM_SYNC_REP_WAIT_MODE; mode++)
+		WalSndCtl->lsn[mode] = lsn;
+	for (int i = 0; i < MaxBackends && lsn != 0; i++)
+	{
+		PGPROC *process = GetPGProcByNumber(i);
+
+		if (process->syncRepState != SYNC_REP_WAITING)
+			continue;
+		compat_leave_commit_queue(process);
+		pg_write_barrier();
+		process->syncRepState = SYNC_REP_WAIT_COMPLETE;
+		SetLatch(&process->procLatch);
+	}
+	LWLockRelease(SyncRepLock);
+}
+
+uint64 senders_quorum_lsn(void)
+{
+	uint64 lsn;
+
+	LWLockAcquire(SyncRepLock, LW_SHARED);
+	lsn = WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH];
+	LWLockRelease(SyncRepLock);
+	return lsn;
+}
+
+/* A single voter stops acknowledging its own commits here, so that the barrier, which is read afterwards, covers them all. */
+void senders_close(void)
+{
+	SendersBoard *board = &physical_board->senders;
+
+	SpinLockAcquire(&board->mutex);
+	board->term = 0;
+	SpinLockRelease(&board->mutex);
+	set_acknowledged(0);
+}
+
+void senders_open(const struct control *control)
+{
+	SendersBoard *board = &physical_board->senders;
+	struct voter_set voters = control->next_voters;
+	int own = control_place(control, (uint32) paxoskv_node_id);
+	int quorum = (int) voters.size / 2 + (own >= 0 && (voters.places >> own & 1) != 0 ? 0 : 1);
+
+	set_acknowledged(quorum == 0 ? PG_UINT64_MAX : 0);
+	SpinLockAcquire(&board->mutex);
+	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+		board->voter_ids[i] = (voters.places >> i & 1) != 0 ? control->config.members[i].node_id : 0;
+	board->quorum = quorum;
+	board->only_id = 0;
+	board->term = control->term;
+	SpinLockRelease(&board->mutex);
+}
+
+void senders_isolate(uint32 node_id)
+{
+	SendersBoard *board = &physical_board->senders;
+
+	SpinLockAcquire(&board->mutex);
+	board->only_id = node_id;
+	SpinLockRelease(&board->mutex);
+}
+
+/* The signal is repeated, because a sender can block while it reports the first one to a node that does not read. */
+void senders_tend(struct steward_facts *facts)
+{
+	SendersBoard board;
+
+	SpinLockAcquire(&physical_board->senders.mutex);
+	board = physical_board->senders;
+	SpinLockRelease(&physical_board->senders.mutex);
+	for (const Sender *sender = board.senders; sender < board.senders + PAXOS_MAX_MEMBERS; sender++)
+	{
+		int place = control_place(facts->control, sender->node_id);
+
+		if (sender->node_id == 0)
+			continue;
+		/* The sender of a node that has been removed still has to be waited for. */
+		facts->senders |= 1u << (place >= 0 ? place : PAXOS_MAX_MEMBERS);
+		if (place < 0 || !is_admitted(&board, sender->node_id))
+			(void) kill(sender->pid, SIGTERM);
+		if (sender->node_id != facts->control->transfer.successor)
+			continue;
+		SpinLockAcquire(&sender->state->mutex);
+		facts->successor_lsn = sender->state->pid == sender->pid ? sender->state->flush : 0;
+		SpinLockRelease(&sender->state->mutex);
+	}
+}

@@ -1,0 +1,47 @@
+/*
+ * senders.h - how other nodes log in at the primary for its WAL or a copy, and whose acknowledgments end a commit (U8, U9).
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_SENDERS_H
+#define PAXOSKV_ENGINES_PHYSICAL_SENDERS_H
+
+#include "postgres.h"
+
+#include "engines/physical/rules/steward.h"
+#include "serving/relay/link.h"
+#include "store/client/port.h"
+
+/* ---- On the node that logs in */
+
+/* "reach" is the position from which this node wants to stream, or NULL for a copy.  The caller reads the greeting. */
+extern bool senders_dial(Link *link, const struct control *control, const struct wal_position *reach,
+						 bool is_replication);
+
+typedef struct Reply
+{
+	List **values; /* if set, receives one column of each row */
+	int column;
+	enum stream_verdict verdict;
+} Reply;
+
+/* Takes one message into account.  Returns false if that is an error. */
+extern bool senders_take_message(Link *link, char type, StringInfo body, Reply *reply);
+/* Reads through ReadyForQuery or CopyBothResponse, and returns that type, or 0 after a failure.  "reply" may be NULL. */
+extern char senders_read_reply(Link *link, Reply *reply);
+
+/* ---- On the primary */
+
+/* See Replicator.admit_peer. */
+extern void senders_admit(Port *port, uint32 node_id, const char *request);
+/* A login of the relay role has failed, perhaps because that role is missing or has been changed. */
+extern void senders_repair_role(void);
+
+/* For the steward: see ACTION_RECOUNT, ACTION_COUNT and ACTION_ISOLATE. */
+extern void senders_close(void);
+extern void senders_open(const struct control *control);
+extern void senders_isolate(uint32 node_id);
+/* Terminates the senders that are no longer admitted, and sets "senders" and "successor_lsn". */
+extern void senders_tend(struct steward_facts *facts);
+/* Returns how far a quorum has acknowledged the WAL. */
+extern uint64 senders_quorum_lsn(void);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_SENDERS_H */

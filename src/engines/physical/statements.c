@@ -1,0 +1,205 @@
+/*
+ * statements.c - keeps statements from reading what the cluster may not keep, and refuses what physical mode lacks.
+ *
+ * A primary without its lease may have been replaced.  A server that has just started may have replayed commits that never had a quorum.
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "access/parallel.h"
+#include "access/transam.h"
+#include "access/xlog.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "miscadmin.h"
+#include "parser/parsetree.h"
+#include "storage/pmsignal.h"
+#include "tcop/tcopprot.h"
+#include "utils/acl.h"
+#include "utils/lsyscache.h"
+
+#include "engines/physical/board.h"
+#include "engines/physical/commit.h"
+#include "engines/physical/statements.h"
+#include "serving/session/effects.h"
+#include "serving/term/term.h"
+#include "store/api/extension.h"
+#include "store/client/command.h"
+#include "store/client/request.h"
+#include "store/shared/settings.h"
+
+#define POLL_MS 10
+
+/* ---------------------------------------------------------------- the gate */
+
+static bool is_subject_to_gate(void)
+{
+	return IsNormalProcessingMode() && !IsParallelWorker() && !physical_commits_locally();
+}
+
+static bool may_serve(void)
+{
+	return RecoveryInProgress() ? pg_atomic_read_u32(&physical_board->may_read) != 0 : primary_active_term() != 0;
+}
+
+/* The keys are durable in the log, whatever becomes of this node's WAL. */
+static bool is_users_relation(Oid relation)
+{
+	return relation >= FirstNormalObjectId && get_rel_relkind(relation) != RELKIND_VIEW &&
+		   get_rel_namespace(relation) != get_namespace_oid("paxoskv", true);
+}
+
+/* Monitoring and our own workers have to run when the cluster does not.  A function that reads a table comes here again. */
+static bool is_exempt(const PlannedStmt *plan)
+{
+	ListCell *cell;
+
+	if (plan == NULL || plan->commandType != CMD_SELECT || plan->hasModifyingCTE ||
+		pg_atomic_read_u32(&primary_own_backend()->routed_pid) == (uint32) MyProcPid ||
+		!has_privs_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
+		return false;
+	foreach (cell, plan->rtable)
+		if (is_users_relation(lfirst_node(RangeTblEntry, cell)->relid))
+			return false;
+	return true;
+}
+
+static pg_noinline void await_term(const PlannedStmt *plan)
+{
+	uint64 deadline = request_deadline();
+
+	if (is_exempt(plan))
+		return;
+	term_check_session();
+	while (!may_serve())
+	{
+		if (pg_atomic_read_u32(&primary_board->is_retiring) != 0)
+			ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
+							errmsg("terminating connection because this node is no longer the primary"),
+							errhint("Reconnect, and repeat the transaction.")));
+		if (request_time_left(deadline) == 0)
+			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+							errmsg("node %d cannot tell whether its data is the cluster's", paxoskv_node_id),
+							errdetail("It has not reached a primary or a majority within paxoskv.commit_timeout. "
+									  "Nothing was changed."),
+							errhint("Connect to another node, or see paxos_status() on this one.")));
+		term_sleep(POLL_MS);
+	}
+}
+
+/* The statement may have its snapshot already.  If the wait ends, this node's WAL has turned out to be the cluster's, so that is safe. */
+static void pass_gate(const PlannedStmt *plan)
+{
+	if (!PostmasterIsAlive())
+		physical_end_statement(false);
+	if (may_serve())
+		term_check_session();
+	else
+		await_term(plan);
+}
+
+/* The death of the postmaster ends the waits of all commits, which this statement may then have seen. */
+void physical_end_statement(bool may_have_written)
+{
+	if (IsUnderPostmaster && !PostmasterIsAliveInternal())
+		ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection due to unexpected postmaster exit")));
+}
+
+/* A transfer waits for the transactions that are registered.  On a standby, PostgreSQL refuses the statement itself. */
+static void begin_write(void)
+{
+	if (!RecoveryInProgress() && !XactReadOnly)
+		(void) term_begin_write("write");
+}
+
+/* ---------------------------------------------------------------- statements */
+
+void physical_executor_start(QueryDesc *query, int flags, RunStatement next, void *argument)
+{
+	const PlannedStmt *plan = query->plannedstmt;
+	ListCell *cell;
+
+	if (is_subject_to_gate())
+	{
+		pass_gate(plan);
+		if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && (plan->resultRelations != NIL || plan->rowMarks != NIL))
+			begin_write();
+		foreach (cell, (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 ? plan->resultRelations : NIL)
+			session_mark_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
+	}
+	next(argument);
+}
+
+/* ALTER SYSTEM changes only this node's file, and may be what the node needs to get going. */
+static bool changes_data(Node *statement)
+{
+	return !IsA(statement, AlterSystemStmt) && !IsA(statement, ExecuteStmt) && !IsA(statement, PrepareStmt) &&
+		   GetCommandLogLevel(statement) <= LOGSTMT_MOD;
+}
+
+void physical_run_utility(Utility *utility, RunStatement next, void *argument)
+{
+	Node *statement = utility->statement->utilityStmt;
+	const CopyStmt *copy = IsA(statement, CopyStmt) ? (const CopyStmt *) statement : NULL;
+
+	if (IsA(statement, TransactionStmt) && (((TransactionStmt *) statement)->kind == TRANS_STMT_COMMIT_PREPARED ||
+											((TransactionStmt *) statement)->kind == TRANS_STMT_ROLLBACK_PREPARED))
+	{
+		physical_finish_prepared(next, argument);
+		return;
+	}
+	if (is_subject_to_gate() && (copy != NULL || changes_data(statement)))
+	{
+		pass_gate(NULL);
+		if (changes_data(statement))
+			begin_write();
+		if (copy != NULL && copy->is_from)
+			session_mark_target(RangeVarGetRelid(copy->relation, NoLock, true));
+	}
+	next(argument);
+}
+
+/* ---------------------------------------------------------------- functions */
+
+/* U28 */
+static const struct
+{
+	const char *hint;
+	const char *names; /* each with a space on both sides */
+} refusals[] = {
+	{"The whole server is replicated already.",
+	 " paxos_replicate paxos_stop_replicating read_obstacles paxos_execute paxos_define paxos_dump_tables restore_ddl "},
+	{"Back up and restore the whole server with PostgreSQL's own tools.",
+	 " paxos_backup paxos_archive_read paxos_archive_report paxos_restore_begin paxos_restore_write paxos_restore_finish "},
+	{"Standbys are physical copies of the primary, and rejoin by themselves.",
+	 " paxos_verify paxos_resync paxos_recover paxos_adopt_log "},
+	{"The primary leads the log. Use paxos_transfer_primary() instead.", " paxos_transfer_leader "},
+	{NULL, " paxos_add_shard paxos_link_shards paxos_split paxos_move_range paxos_rebalance paxos_remove_shard "
+		   "paxos_reattach_shards shard_call paxos_set_write_quorum paxos_force_new_cluster "}};
+
+static void check_function(Oid function)
+{
+	char *name = get_func_name(function);
+	char word[NAMEDATALEN + 2];
+
+	if (name == NULL)
+		return;
+	snprintf(word, sizeof(word), " %s ", name);
+	for (size_t i = 0; i < lengthof(refusals); i++)
+		if (strstr(refusals[i].names, word) != NULL && extension_has_function(function))
+			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("%s() is not supported in physical mode", name),
+							refusals[i].hint != NULL ? errhint("%s", refusals[i].hint) : 0));
+	pfree(name);
+}
+
+void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
+{
+	if (access != OAT_FUNCTION_EXECUTE)
+		return;
+	if (object >= FirstNormalObjectId)
+		check_function(object);
+	/* A fast-path call, as for a large object, is no statement. */
+	if (debug_query_string == NULL && statement_nesting == 0 && MyBackendType == B_BACKEND && is_subject_to_gate())
+		pass_gate(NULL);
+}

@@ -1,0 +1,16 @@
+/*
+ * statements.h - which statements may run on this node in physical mode (U13, U28).  See EngineHooks.
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_STATEMENTS_H
+#define PAXOSKV_ENGINES_PHYSICAL_STATEMENTS_H
+
+#include "postgres.h"
+
+#include "store/engine/hooks.h"
+
+extern void physical_executor_start(QueryDesc *query, int flags, RunStatement next, void *argument);
+extern void physical_run_utility(Utility *utility, RunStatement next, void *argument);
+extern void physical_end_statement(bool may_have_written);
+extern void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_STATEMENTS_H */

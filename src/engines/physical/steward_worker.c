@@ -1,0 +1,480 @@
+/*
+ * steward_worker.c - the background worker that makes this server do what the control state says.
+ *
+ * rules/steward.c makes the decisions; this worker gathers the facts, performs the actions, and tells the sessions about the term.  It opens
+ * no database, so it also runs during recovery.  As the primary it never waits for a disk, because it renews the lease.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "access/timeline.h"
+#include "access/xlog.h"
+#include "access/xlogrecovery.h"
+#include "common/controldata_utils.h"
+#include "miscadmin.h"
+#include "postmaster/interrupt.h"
+#include "replication/walreceiver.h"
+#include "storage/ipc.h"
+
+#include "engines/physical/board.h"
+#include "engines/physical/node_file.h"
+#include "engines/physical/postmaster.h"
+#include "engines/physical/receiver.h"
+#include "engines/physical/rejoin.h"
+#include "engines/physical/senders.h"
+#include "engines/physical/switchover.h"
+#include "engines/physical/timelines.h"
+#include "engines/physical/tunnel.h"
+#include "serving/term/drain.h"
+#include "serving/term/term.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+#include "store/shared/storage_faults.h"
+#include "store/shared/tickets.h"
+#include "store/shared/vitals.h"
+#include "store/shared/workers.h"
+
+#define TURN_MS 50
+/* While the server is between two steady states. */
+#define BUSY_TURN_MS 5
+#define REMINDER_MS 1000
+/* U12: how long commits without a quorum may hold up a shutdown. */
+#define STOP_MS 3000
+
+typedef struct StewardWorker
+{
+	struct steward steward;
+	struct steward_facts facts;
+	struct wal_stock stock;
+	uint64 reminded_ms;
+	uint64 stopping_ms; /* since when the server has been shutting down, or 0 */
+	bool has_explained; /* why this node cannot follow */
+
+	pid_t clone_job; /* 0 if none is running */
+	enum job_state clone;
+
+	/* As the primary */
+	enum job_state drain;
+	struct wal_position position;
+	uint64 flushed_slot;
+	uint64 sampled_slot; /* becomes flushed_slot once the WAL is flushed through sampled_lsn */
+	uint64 sampled_lsn;
+} StewardWorker;
+
+/* ---------------------------------------------------------------- facts */
+
+/* Nothing moves while the receiver is parked. */
+static void take_stock(StewardWorker *worker)
+{
+	struct wal_stock *stock = &worker->stock;
+	const ControlFileData *file;
+	bool is_intact;
+
+	LWLockAcquire(ControlFileLock, LW_SHARED);
+	file = get_controlfile(DataDir, &is_intact);
+	LWLockRelease(ControlFileLock);
+	if (!is_intact)
+		ereport(FATAL, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("incorrect checksum in control file")));
+	*stock = (struct wal_stock){.system_id = node_file->is_disowned ? 0 : file->system_identifier,
+								.replayed = worker->facts.position,
+								.acknowledged = node_file->acknowledged,
+								.excused = node_file->excused,
+								.is_replaceable = node_file->is_disowned || access(REPLACE_SIGNAL_FILE, F_OK) == 0,
+								.cannot_rewind = node_file->cannot_rewind};
+	stock->needed = position_max(stock->replayed, (struct wal_position){file->minRecoveryPointTLI, file->minRecoveryPoint});
+	stock->needed = position_max(stock->needed, (struct wal_position){file->checkPointCopy.ThisTimeLineID, file->checkPoint});
+	stock->is_consistent = position_equals(stock->replayed, stock->needed) && file->backupStartPoint == InvalidXLogRecPtr;
+	/* U6: somebody has promoted this data while the extension was not loaded.  Its timeline would win the next election. */
+	if (node_file->term != 0 && stock->needed.timeline > node_file->term)
+		stock->system_id = 0;
+	stock->newest_timeline = findNewestTimeLine(stock->needed.timeline);
+	worker->facts.stock = stock;
+}
+
+/* This worker adopts the orphans of a job, because the postmaster would take their death for a crash if it were process 1. */
+static void watch_clone(StewardWorker *worker)
+{
+	int status;
+
+	for (pid_t child; (child = waitpid(-1, &status, WNOHANG)) > 0;)
+		if (child == worker->clone_job)
+		{
+			worker->clone = status == 0 ? JOB_DONE : JOB_FAILED;
+			worker->clone_job = 0;
+		}
+}
+
+static void describe_standby(StewardWorker *worker)
+{
+	struct steward_facts *facts = &worker->facts;
+	bool is_parked = receiver_describe(facts);
+
+	facts->position.lsn = GetXLogReplayRecPtr(&facts->position.timeline);
+	facts->received = position_max(facts->received, facts->position);
+	worker->position = facts->position;
+	if (is_parked && worker->steward.state != STEWARD_PROMOTING && worker->steward.state != STEWARD_CLONING)
+		take_stock(worker);
+	watch_clone(worker);
+	facts->clone = worker->clone;
+}
+
+/* U11: the flushed position is read last, so that it covers whatever a sender that is gone has had acknowledged. */
+static void describe_primary(StewardWorker *worker)
+{
+	struct steward_facts *facts = &worker->facts;
+	TimeLineID timeline;
+
+	senders_tend(facts);
+	facts->quorum_lsn = senders_quorum_lsn();
+	facts->flushed_lsn = GetFlushRecPtr(&timeline);
+	CONTROL_ASSERT(!term_is_ours() || timeline == worker->steward.term);
+	/* A flush ends with a record, or else with a page. */
+	if (facts->flushed_lsn % XLOG_BLCKSZ != 0 && term_is_ours())
+	{
+		worker->position = (struct wal_position){timeline, facts->flushed_lsn};
+		node_file_note(worker->position);
+	}
+	facts->position = worker->position;
+	/* Apply commits asynchronously. */
+	if (facts->flushed_lsn >= worker->sampled_lsn)
+	{
+		worker->flushed_slot = worker->sampled_slot;
+		worker->sampled_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+		pg_read_barrier();
+		worker->sampled_lsn = worker_wal_end();
+	}
+	facts->applied_slot = worker->flushed_slot;
+	facts->has_commits = primary_has_writers();
+	facts->drain = worker->drain;
+	facts->relief = switchover_find_relief(facts);
+}
+
+static void gather_facts(StewardWorker *worker, const struct control *control)
+{
+	struct steward_facts *facts = &worker->facts;
+
+	*facts = (struct steward_facts){
+		.control = control,
+		.now_ms = boot_clock_ms(),
+		.node_id = (uint32) paxoskv_node_id,
+		.life = physical_board->life,
+		.timeout_ms = (uint32) paxoskv_primary_timeout,
+		.address = term_own_sql_address(),
+		.live = physical_live_places(control),
+		.is_unfit = pg_atomic_read_u32(&physical_board->is_disk_full) != 0 || storage_is_failing(),
+		.is_stopping = worker->stopping_ms != 0,
+		.is_in_recovery = RecoveryInProgress(),
+		.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	facts->has_quorum = paxos_shared->status.quorum;
+	LWLockRelease(paxos_shared->status_lock);
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	facts->has_log = physical_board->first_slot <= control->durable_slot + 1;
+	if (physical_board->wanted_epoch == control->config.epoch)
+		facts->wanted_voters = physical_board->wanted_voters;
+	LWLockRelease(primary_board->lock);
+	if (facts->is_in_recovery)
+		describe_standby(worker);
+	else
+		describe_primary(worker);
+}
+
+/* Positions that an earlier cluster has left in the file would mean nothing in this one. */
+static void adopt_node_file(const struct control *control)
+{
+	if (paxos_id_equal(&node_file->cluster_id, &control->config.cluster_id))
+		return;
+	node_file->acknowledged = node_file->excused = (struct wal_position){0};
+	node_file->term = 0;
+	node_file->cluster_id = control->config.cluster_id;
+}
+
+/* ---------------------------------------------------------------- actions */
+
+pg_noreturn static void restart(int signal_number, const char *reason)
+{
+	ereport(LOG, (errmsg("paxoskv is restarting the server %s", reason)));
+	postmaster_restart(signal_number);
+}
+
+static void start_clone(StewardWorker *worker)
+{
+	const struct control *control = worker->facts.control;
+	const char *reason = steward_is_foreign(&worker->steward.stock, control) ? "This node does not have the cluster's data."
+						 : steward_has_lost_wal(&worker->steward, &worker->facts) ? "This node has lost WAL that it once had."
+						 : worker->facts.verdict == VERDICT_TOO_OLD ? "The primary no longer has the WAL that this node needs."
+																	: "This node's data cannot be rewound.";
+
+	ereport(LOG, (errmsg("paxoskv is cloning the primary, node %u", control->primary_id), errdetail_internal("%s", reason)));
+	physical_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
+	worker->clone_job = Max(tunnel_start_job(rejoin_stage_clone, control), 0);
+	worker->clone = worker->clone_job != 0 ? JOB_PENDING : JOB_FAILED;
+}
+
+static void stop_clone(StewardWorker *worker)
+{
+	if (worker->clone_job != 0 && kill(-worker->clone_job, SIGKILL) == 0)
+		while (waitpid(-worker->clone_job, NULL, 0) > 0)
+			continue;
+	worker->clone_job = 0;
+	physical_set_trouble("This node could not clone the primary, and will retry. See its server log.");
+}
+
+static void promote(const struct steward *steward)
+{
+	ereport(LOG, (errmsg("paxoskv is promoting this server for term " UINT64_FORMAT, steward->term)));
+	physical_set_trouble("");
+	pg_atomic_write_u64(&primary_board->claimed_term, steward->term);
+	timelines_promote(steward->stock.replayed.timeline, (TimeLineID) steward->term);
+}
+
+/* Sessions that are connected directly see the flag when they wake up, and end instead of moving (U23). */
+static void end_term(const StewardWorker *worker)
+{
+	if (pg_atomic_exchange_u32(&primary_board->is_retiring, 1) != 0)
+		return;
+	ereport(LOG, (errmsg("paxoskv is ending this node's term as primary: %s",
+						 worker->steward.transfer_slot != 0          ? "a transfer was requested"
+						 : worker->steward.state == STEWARD_DEPOSED ? "another node has taken over"
+						 : worker->facts.is_stopping                ? "the server is shutting down"
+						 : worker->facts.is_unfit                   ? "its disk is full or failing"
+																	: "its standbys do not receive its WAL")));
+	primary_end_term();
+	drain_end();
+}
+
+/* U14: only an immediate shutdown ends the waiting commits of a former primary without making them visible. */
+static void act_by_restarting(StewardWorker *worker, enum steward_action action)
+{
+	const struct control *control = worker->facts.control;
+	const struct wal_stock *stock = &worker->steward.stock;
+
+	switch (action)
+	{
+		case ACTION_FORGET:
+			timelines_forget_after(steward_reach(stock).timeline);
+			restart(SIGINT, "to leave a timeline of which it has no WAL");
+		case ACTION_REWIND:
+			node_file->excused = control->nodes[control_place(control, worker->facts.node_id)].floor;
+			rejoin_order_rewind(control, stock->replayed);
+			restart(SIGINT, "to rewind it");
+		case ACTION_INSTALL:
+			rejoin_order_install();
+			restart(SIGQUIT, "to install the clone");
+		case ACTION_DISOWN:
+			node_file_note(worker->position);
+			node_file->is_disowned = true;
+			node_file_sync();
+			restart(SIGQUIT, "because it was promoted without an election");
+		default:
+			/* A server that is being stopped anyway gets its chance to do that cleanly. */
+			if (worker->stopping_ms == 0)
+				restart(SIGQUIT, "as a standby");
+	}
+}
+
+static void act(StewardWorker *worker, enum steward_action action)
+{
+	const struct steward_facts *facts = &worker->facts;
+
+	if ((action == ACTION_FOLLOW || action == ACTION_PROMOTE || action == ACTION_CLONE) && node_file->term != worker->steward.term)
+	{
+		node_file->term = worker->steward.term;
+		node_file_sync();
+	}
+	switch (action)
+	{
+		case ACTION_NONE:
+			break;
+		case ACTION_FENCE:
+			receiver_fence();
+			break;
+		case ACTION_FOLLOW:
+			receiver_follow(worker->steward.term, steward_reach(&worker->steward.stock));
+			break;
+		case ACTION_CLONE:
+			start_clone(worker);
+			break;
+		case ACTION_STOP_CLONE:
+			stop_clone(worker);
+			break;
+		case ACTION_PROMOTE:
+			promote(&worker->steward);
+			break;
+		case ACTION_RECOUNT:
+			senders_close();
+			drain_end();
+			break;
+		case ACTION_COUNT:
+			senders_open(facts->control);
+			break;
+		case ACTION_BEGIN_DRAIN:
+			worker->drain = JOB_PENDING;
+			switchover_begin_drain(facts);
+			break;
+		case ACTION_DRAIN:
+			worker->drain = worker->drain == JOB_PENDING ? switchover_drain(facts) : worker->drain;
+			break;
+		case ACTION_END_DRAIN:
+			drain_end();
+			break;
+		case ACTION_ISOLATE:
+			senders_isolate(facts->control->transfer.successor);
+			break;
+		case ACTION_END_TERM:
+			end_term(worker);
+			break;
+		default:
+			act_by_restarting(worker, action);
+	}
+}
+
+/* ---------------------------------------------------------------- telling others */
+
+/* U22: a relay learns of a term only when this node knows the fate of all commits of earlier ones. */
+static void publish_term(const StewardWorker *worker, uint64 heard_ms)
+{
+	const struct control *control = worker->facts.control;
+	bool has_joined = steward_has_joined_term(&worker->steward, &worker->facts);
+	int primary = control_place(control, control->primary_id);
+	TermView view = {.term = control->term, .primary_id = control->primary_id, .timeout_ms = control->renewal.timeout_ms};
+
+	if (primary < 0 || !(has_joined || (worker->steward.state == STEWARD_DEPOSED && control->is_established)))
+		return;
+	pg_atomic_write_u64(&primary_board->primary_seen_ms, Max(worker->steward.renewal_ms, heard_ms));
+	if (has_joined && worker->facts.is_in_recovery)
+		pg_atomic_write_u32(&physical_board->may_read, 1);
+	else if (has_joined && pg_atomic_read_u64(&primary_board->active_term) == 0)
+		(void) term_activate(control->term);
+	strlcpy(view.address, control->nodes[primary].report.address, sizeof(view.address));
+	if (pg_atomic_read_u64(&primary_board->term) == view.term && strcmp(primary_read_view().address, view.address) == 0)
+		return;
+	if (!has_joined)
+		tickets_note_gap();
+	primary_publish_view(&view);
+}
+
+/* These are the two cases in which a node waits for a person (U20). */
+static void explain_wait(StewardWorker *worker)
+{
+	const struct control *control = worker->facts.control;
+	const struct wal_stock *stock = &worker->steward.stock;
+	bool is_unseeded = control->system_id == 0 && worker->facts.has_quorum &&
+					   worker->facts.now_ms > worker->steward.entered_ms + worker->facts.timeout_ms;
+	const char *sentence;
+
+	if (worker->has_explained || worker->steward.state != STEWARD_FENCED ||
+		!(is_unseeded || (steward_is_foreign(stock, control) && !stock->is_replaceable)))
+		return;
+	sentence = is_unseeded ? "The cluster waits until all voters but one have the file \"" REPLACE_SIGNAL_FILE
+							 "\" in their data directories. It then replaces their data with that of the one."
+						   : "This node has data that is not the cluster's. To have that replaced, create the file "
+							 "\"" REPLACE_SIGNAL_FILE "\" in its data directory.";
+	ereport(LOG, (errmsg("paxoskv does not replace a node's data without an order"), errdetail_internal("%s", sentence)));
+	physical_set_trouble(sentence);
+	worker->has_explained = true;
+}
+
+/* ---------------------------------------------------------------- main loop */
+
+/*
+ * A smart shutdown refuses new sessions, but waits for the old ones, which include relays.  So it becomes a fast one.  Any shutdown
+ * waits for commits, which only a quorum can end, and becomes an immediate one if there is none.
+ */
+static bool may_exit(StewardWorker *worker)
+{
+	enum steward_state state = worker->steward.state;
+	uint64 now_ms = boot_clock_ms();
+
+	if (ShutdownRequestPending && worker->stopping_ms == 0 && !server_is_stopping())
+		ShutdownRequestPending = false;
+	if (!ShutdownRequestPending && pg_atomic_read_u32(&physical_board->is_stopping) == 0)
+		return false;
+	if (worker->stopping_ms == 0)
+	{
+		worker->stopping_ms = now_ms;
+		if (!ShutdownRequestPending && term_is_ours())
+			(void) kill(PostmasterPid, SIGINT);
+	}
+	if (primary_has_writers() && now_ms > worker->stopping_ms + STOP_MS)
+		(void) kill(PostmasterPid, SIGQUIT);
+	if (!ShutdownRequestPending || term_is_ours() || primary_has_writers())
+		return false;
+	return state != STEWARD_RESIGNED || now_ms > worker->steward.entered_ms + term_lease_ms(worker->facts.timeout_ms) / 2;
+}
+
+/* Returns whether the state has changed. */
+static bool take_step(StewardWorker *worker, const struct control *control, bool may_submit)
+{
+	enum steward_state before = worker->steward.state;
+	struct control_command command;
+	enum steward_action action;
+	struct term_lease *lease;
+	bool has_command;
+	uint64 heard_ms;
+
+	gather_facts(worker, control);
+	lease = primary_lock_lease();
+	action = steward_step(&worker->steward, lease, &worker->facts);
+	has_command = may_submit && worker->steward.state == before &&
+				  steward_command(&worker->steward, lease, &worker->facts, &command);
+	heard_ms = lease->heard_ms;
+	primary_unlock_lease();
+	act(worker, action);
+	if (has_command)
+		(void) physical_post(MAILBOX_STEWARD, &command);
+	publish_term(worker, heard_ms);
+	return worker->steward.state != before;
+}
+
+static long take_turn(void *state, bool has_new_settings)
+{
+	StewardWorker *worker = state;
+	const struct steward *steward = &worker->steward;
+	/* This is read first, so that the control state includes the last command. */
+	bool may_submit = !physical_is_posted(MAILBOX_STEWARD);
+	const struct control *control = physical_read_control();
+	bool is_settling;
+
+	if (may_exit(worker) || (control->term == 0 && ShutdownRequestPending))
+		return WORKER_DONE;
+	if (boot_clock_ms() > worker->reminded_ms + REMINDER_MS &&
+		pg_atomic_read_u32(&paxos_shared->consensus_procno) == (uint32) NO_PROC)
+	{
+		workers_remind_postmaster();
+		worker->reminded_ms = boot_clock_ms();
+	}
+	if (control->term == 0)
+		return TURN_MS;
+	adopt_node_file(control);
+	if (take_step(worker, control, may_submit))
+		return 0;
+	explain_wait(worker);
+	is_settling = boot_clock_ms() < Max(steward->entered_ms, steward->term_ms) + worker->facts.timeout_ms;
+	/* A sender ignores acknowledgments until it has caught up, and may then have nothing more to send. */
+	if (steward->state == STEWARD_FOLLOWING && is_settling)
+		WalRcvForceReply();
+	return is_settling || steward->state == STEWARD_DRAINING ? BUSY_TURN_MS : TURN_MS;
+}
+
+void paxoskv_steward_main(Datum argument)
+{
+	static StewardWorker worker;
+
+	worker_start(NULL);
+	pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
+	/* An action may have been left half done. */
+	if (pg_atomic_exchange_u32(&physical_board->has_steward_run, 1) != 0)
+		restart(SIGQUIT, "because its steward has failed");
+	(void) primary_worker_attach(TERM_KEEPER);
+	(void) prctl(PR_SET_CHILD_SUBREAPER, 1);
+	/* The postmaster has removed the link that it had at first. */
+	timelines_block_promotion();
+	worker_loop(take_turn, &worker);
+	stop_clone(&worker);
+}

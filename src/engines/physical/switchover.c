@@ -1,0 +1,223 @@
+/*
+ * switchover.c - chooses a successor, drains the primary's sessions for it, and implements paxos_transfer_primary().
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+
+#include "engines/physical/board.h"
+#include "engines/physical/switchover.h"
+#include "libs/command/preference.h"
+#include "serving/term/drain.h"
+#include "serving/term/succession.h"
+#include "serving/term/term.h"
+#include "store/client/members.h"
+#include "store/client/request.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+
+/* In units of paxoskv.commit_timeout: how long a transfer waits for open transactions, and for its successor. */
+#define TRANSFER_TIMEOUTS 3
+#define POLL_MS 5
+
+/* ---------------------------------------------------------------- successors */
+
+/* Returns why that node could not take over at once, or NULL. */
+static const char *find_obstacle(const struct control *control, uint32 live, uint32 node_id)
+{
+	int place = control_place(control, node_id);
+
+	if (place < 0)
+		return "It is not a member of the cluster.";
+	if (((control->voters.places & control->next_voters.places) >> place & 1) == 0)
+		return "It is not a voting member.";
+	if ((live >> place & 1) == 0)
+		return "It is not reachable.";
+	if (node_id == control->primary_id)
+		return NULL;
+	if (succession_is_unwanted(node_id))
+		return "It is leaving the cluster or becoming a replica.";
+	return control_has_flag(control, place, REPORT_IS_READY) ? NULL : "It has not caught up with the primary.";
+}
+
+static bool outranks(uint32 node_id, uint32 other_id)
+{
+	bool result;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	result = preference_outranks(&paxos_shared->members.declared, node_id, other_id);
+	LWLockRelease(paxos_shared->status_lock);
+	return result;
+}
+
+struct control_transfer switchover_find_relief(const struct steward_facts *facts)
+{
+	const struct control *control = facts->control;
+	uint32 best = 0;
+
+	for (uint32 i = 0; i < control->config.n_members; i++)
+	{
+		uint32 node_id = control->config.members[i].node_id;
+
+		if (node_id != facts->node_id && find_obstacle(control, facts->live, node_id) == NULL &&
+			(best == 0 || outranks(node_id, best)))
+			best = node_id;
+	}
+	if (succession_is_unwanted(facts->node_id))
+		return (struct control_transfer){best, CAUSE_LEAVING};
+	if (best != 0 && !control->is_pinned && outranks(best, facts->node_id))
+		return (struct control_transfer){best, CAUSE_PREFERENCE};
+	return (struct control_transfer){0};
+}
+
+/* ---------------------------------------------------------------- draining */
+
+static uint64 requested_ms;
+static uint64 held_ms; /* since when sessions are being held, or 0 */
+
+/* Sessions do not log in at the successor in advance, because that is still a standby. */
+void switchover_begin_drain(const struct steward_facts *facts)
+{
+	requested_ms = facts->now_ms;
+	held_ms = 0;
+	drain_begin_preparing(facts->control->transfer.successor);
+}
+
+enum job_state switchover_drain(const struct steward_facts *facts)
+{
+	const struct control *control = facts->control;
+	uint64 limit_ms = (uint64) paxoskv_commit_timeout;
+
+	if (held_ms != 0 && drain_back_off(limit_ms))
+		held_ms = 0;
+	else if (held_ms == 0 &&
+			 drain_await_transactions(find_obstacle(control, facts->live, control->transfer.successor) == NULL))
+		held_ms = facts->now_ms;
+	pg_atomic_write_u32(&physical_board->blocker, drain_blocker());
+	if (held_ms != 0 && !drain_has_work(limit_ms))
+		return JOB_DONE;
+	if (held_ms != 0)
+		return facts->now_ms > held_ms + limit_ms ? JOB_FAILED : JOB_PENDING;
+	/* The caller of a request has its own time limit. */
+	return drain_is_futile() || (control->transfer.cause != CAUSE_REQUEST &&
+								 facts->now_ms > requested_ms + TRANSFER_TIMEOUTS * limit_ms)
+			   ? JOB_FAILED
+			   : JOB_PENDING;
+}
+
+/* ---------------------------------------------------------------- paxos_transfer_primary() */
+
+/* Sleeps, and updates the caller's copy of the control state.  Returns false at the deadline. */
+static bool look_again(struct control **control, uint64 deadline)
+{
+	term_sleep(POLL_MS);
+	pfree(*control);
+	*control = physical_read_control();
+	return request_time_left(deadline) > 0;
+}
+
+/* Returns whether the command has been folded in time. */
+static bool submit(struct control **control, uint64 term, uint32 successor)
+{
+	struct control_command command = {CONTROL_TRANSFER, .report.term = term, .transfer = {successor, CAUSE_REQUEST}};
+	uint64 deadline = request_deadline();
+
+	while (!physical_post(MAILBOX_TRANSFER, &command))
+		if (!look_again(control, deadline))
+			return false;
+	while (physical_is_posted(MAILBOX_TRANSFER))
+		if (!look_again(control, deadline))
+			return false;
+	(void) look_again(control, deadline);
+	return true;
+}
+
+/* A node that has only just joined the term needs a moment to report that it is ready. */
+static struct control *check_transfer(uint32 node_id)
+{
+	struct control *control = physical_read_control();
+	uint64 deadline = clock_ms() + (uint64) Min(paxoskv_commit_timeout, paxoskv_primary_timeout);
+	const char *obstacle;
+
+	if (term_of_transaction() != 0 || TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+						errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
+	do
+		obstacle = !control->is_established ? "The cluster has no primary at the moment."
+				   : control->transfer.successor != 0 && control->transfer.successor != node_id
+					   ? "A transfer to another node is under way."
+					   : find_obstacle(control, physical_live_places(control), node_id);
+	while (obstacle != NULL && control_place(control, node_id) >= 0 && look_again(&control, deadline));
+	if (obstacle != NULL)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u cannot become the primary now", node_id),
+						errdetail("%s Nothing was changed.", obstacle),
+						errhint("See paxoskv.nodes for the state of each node.")));
+	return control;
+}
+
+/* Returns whether the outcome is known.  The primary's resignation names the request, so the log decides between it and a withdrawal. */
+static bool await_outcome(struct control **control, uint32 node_id)
+{
+	uint64 deadline = clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout;
+	uint64 term = (*control)->term;
+
+	if (!submit(control, term, node_id))
+		return false;
+	while ((*control)->term == term && (*control)->transfer.successor == node_id && !QueryCancelPending)
+		if (!look_again(control, deadline))
+			break;
+	if ((*control)->term == term && (*control)->transfer.successor == node_id && !submit(control, term, 0))
+		return false;
+	if ((*control)->term == term)
+		return (*control)->transfer.successor != node_id;
+	deadline = request_deadline();
+	while (!(*control)->is_established || pg_atomic_read_u64(&primary_board->term) < (*control)->term)
+		if (!look_again(control, deadline))
+			break;
+	return (*control)->is_established;
+}
+
+pg_noreturn static void report_failure(uint32 node_id, const struct control *control, bool is_unchanged)
+{
+	const char *obstacle = find_obstacle(control, physical_live_places(control), node_id);
+	uint32 blocker = term_is_ours() ? pg_atomic_read_u32(&physical_board->blocker) : 0;
+
+	if (obstacle == NULL && blocker != 0)
+		obstacle = psprintf("Process %u on node %d did not finish its transaction in time.", blocker, paxoskv_node_id);
+	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("node %u did not become the primary", node_id),
+					is_unchanged ? errdetail("%s The primary and its sessions are unchanged.",
+											 obstacle != NULL ? obstacle : "Open transactions did not finish in time.")
+								 : errdetail("Node %u has taken over instead.", control->primary_id),
+					errhint("Look for long transactions in pg_stat_activity on the primary, or increase "
+							"paxoskv.commit_timeout in this session.")));
+}
+
+uint64 switchover_request(uint32 node_id)
+{
+	ErrorContextCallback unknown_outcome = {
+		error_context_stack, client_mark_transfer_unknown,
+		psprintf("The transfer could not be withdrawn for certain, so node %u may still become the primary.", node_id)};
+	struct control *control = check_transfer(node_id);
+	uint64 former_term = control->term;
+	bool is_known;
+
+	term_unbind_session();
+	error_context_stack = &unknown_outcome;
+	HOLD_CANCEL_INTERRUPTS();
+	is_known = await_outcome(&control, node_id);
+	RESUME_CANCEL_INTERRUPTS();
+	if (!is_known)
+		ereport(ERROR, (errmsg("timed out waiting for node %u to become the primary", node_id)));
+	error_context_stack = unknown_outcome.previous;
+	if (control->primary_id == node_id)
+	{
+		/* A cancel request has come too late. */
+		QueryCancelPending = false;
+		return control->term;
+	}
+	CHECK_FOR_INTERRUPTS();
+	report_failure(node_id, control, control->term == former_term);
+}

@@ -1,0 +1,238 @@
+/*
+ * tunnel.c - runs pg_rewind and pg_basebackup against the primary.
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/file.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "libpq/pqcomm.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+
+#include "pg_compat.h"
+#include "engines/physical/senders.h"
+#include "engines/physical/tunnel.h"
+#include "store/client/replies.h"
+
+#define SOCKET_FILE NODE_DIRECTORY "/.s.PGSQL.5432"
+#define LOCK_FILE NODE_DIRECTORY "/lock"
+#define LOGIN_TIMEOUT_MS 5000
+/* Keepalives do not reveal a server that hangs.  A checkpoint is silent too, but a retry finds most of its work done. */
+#define SILENCE_TIMEOUT_MS 60000
+#define POLL_MS 20
+#define BUFFER_BYTES (128 * 1024)
+
+static int timeout_ms;
+
+/* ---------------------------------------------------------------- processes */
+
+static pid_t fork_child(void)
+{
+	pid_t parent = getpid();
+	pid_t child;
+
+	(void) fflush(NULL);
+	if ((child = fork()) < 0)
+		ereport(LOG, (errmsg("could not fork new process: %m")));
+	if (child != 0)
+		return child;
+	MyProcPid = getpid();
+	if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
+		_exit(1);
+	return 0;
+}
+
+pid_t tunnel_start_job(bool (*job)(const struct control *control), const struct control *control)
+{
+	pid_t child = fork_child();
+	sigset_t none;
+	int lock;
+
+	/* Both processes set the group, so that it exists whichever runs first. */
+	if (child >= 0)
+		(void) setpgid(child, 0);
+	if (child != 0)
+		return child;
+	on_exit_reset();
+	PG_exception_stack = NULL;
+	emit_log_hook = NULL;
+	for (int number = 1; number < NSIG; number++)
+		(void) signal(number, number == SIGPIPE ? SIG_IGN : SIG_DFL);
+	(void) sigemptyset(&none);
+	(void) sigprocmask(SIG_SETMASK, &none, NULL);
+	/* All descendants inherit the lock. */
+	if ((lock = open(LOCK_FILE, O_RDWR | O_CREAT, S_IRUSR | S_IWUSR)) < 0 || flock(lock, LOCK_EX) != 0)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not lock file \"%s\": %m", LOCK_FILE)));
+	_exit(job(control) ? 0 : 1);
+}
+
+char **tunnel_make_arguments(const List *words)
+{
+	char **arguments = palloc0((list_length(words) + 1) * sizeof(char *));
+
+	for (int i = 0; i < list_length(words); i++)
+		arguments[i] = list_nth(words, i);
+	return arguments;
+}
+
+/* libpq's variables in the server's environment are not meant for this connection. */
+pg_noreturn static void execute(List *words)
+{
+	extern char **environ;
+	char **arguments = tunnel_make_arguments(words);
+	List *variables = NIL;
+
+	for (char **variable = environ; *variable != NULL; variable++)
+		if (strncmp(*variable, "PG", 2) != 0)
+			variables = lappend(variables, *variable);
+	arguments[0] = psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, arguments[0]);
+	(void) execve(arguments[0], arguments, tunnel_make_arguments(variables));
+	ereport(FATAL, (errcode_for_file_access(), errmsg("could not execute \"%s\": %m", arguments[0])));
+}
+
+/* ---------------------------------------------------------------- the primary */
+
+static bool await(Link *link)
+{
+	struct pollfd socket = {link->socket, link->awaited == WL_SOCKET_READABLE ? POLLIN : POLLOUT, 0};
+
+	return poll(&socket, 1, timeout_ms) != 0 || link_fail(link, "That node did not answer.");
+}
+
+static bool report_failure(const struct control *control, const Link *link)
+{
+	ereport(LOG, (errcode(ERRCODE_CONNECTION_FAILURE),
+				  errmsg("paxoskv could not copy from the primary, node %u", control->primary_id),
+				  errdetail_internal("%s", link->failure), link->hint != NULL ? errhint("%s", link->hint) : 0));
+	return false;
+}
+
+static bool log_in(const struct control *control, Link *link, bool is_replication)
+{
+	bool is_admitted;
+
+	*link = (Link){.await = await};
+	timeout_ms = LOGIN_TIMEOUT_MS;
+	is_admitted = senders_dial(link, control, NULL, is_replication);
+	timeout_ms = SILENCE_TIMEOUT_MS;
+	return is_admitted || report_failure(control, link);
+}
+
+bool tunnel_query(const struct control *control, const char *sql, List **values)
+{
+	Link link;
+	bool is_good;
+
+	*values = NIL;
+	if (!log_in(control, &link, false))
+		return false;
+	is_good = senders_read_reply(&link, NULL) == REPLY_READY_FOR_QUERY &&
+			  link_send(&link, 'Q', sql, (int) strlen(sql) + 1) &&
+			  senders_read_reply(&link, &(Reply){.values = values}) == REPLY_READY_FOR_QUERY;
+	if (is_good)
+		(void) link_send(&link, 'X', "", 0);
+	link_close(&link);
+	return is_good || report_failure(control, &link);
+}
+
+/* ---------------------------------------------------------------- the program's connections */
+
+static bool write_all(int client, const char *bytes, ssize_t length)
+{
+	for (ssize_t n; length > 0; bytes += n, length -= n)
+		if ((n = write(client, bytes, (size_t) length)) < 0)
+			return false;
+	return true;
+}
+
+/* Returns whether the startup packet asks for a replication connection.  Nothing else in it matters. */
+static bool read_startup_packet(int client)
+{
+	char packet[MAX_STARTUP_PACKET_LENGTH];
+	uint32 length;
+
+	if (recv(client, &length, sizeof(length), MSG_WAITALL) != sizeof(length) ||
+		(length = pg_ntoh32(length) - sizeof(length)) > sizeof(packet) ||
+		recv(client, packet, length, MSG_WAITALL) != (ssize_t) length)
+		_exit(1);
+	return memmem(packet, length, "replication", sizeof("replication")) != NULL;
+}
+
+pg_noreturn static void serve(const struct control *control, int client)
+{
+	static char bytes[BUFFER_BYTES];
+	bool is_awaiting = false; /* the program has sent something, and has had no answer yet */
+	Link link;
+
+	if (!log_in(control, &link, read_startup_packet(client)))
+		_exit(1);
+	for (;;)
+	{
+		struct pollfd sockets[] = {{client, POLLIN, 0}, {link.socket, POLLIN, 0}};
+		ssize_t n;
+
+		while ((n = link_read(&link, bytes, sizeof(bytes))) > 0 && write_all(client, bytes, n))
+			is_awaiting = false;
+		if (n != 0 || (poll(sockets, lengthof(sockets), SILENCE_TIMEOUT_MS) == 0 && is_awaiting))
+			_exit(0);
+		if (sockets[0].revents == 0)
+			continue;
+		if ((n = read(client, bytes, sizeof(bytes))) <= 0 || !link_send_bytes(&link, bytes, (size_t) n))
+			_exit(0);
+		is_awaiting = true;
+	}
+}
+
+static int open_socket(void)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = SOCKET_FILE};
+	int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	/* Whoever connects acts as a superuser, so a group that may read the data directory must not be able to. */
+	(void) unlink(SOCKET_FILE);
+	if (listener < 0 || bind(listener, (struct sockaddr *) &address, sizeof(address)) != 0 ||
+		chmod(SOCKET_FILE, S_IRUSR | S_IWUSR) != 0 || listen(listener, SOMAXCONN) != 0)
+		ereport(FATAL, (errcode_for_socket_access(), errmsg("could not create socket \"%s\": %m", SOCKET_FILE)));
+	return listener;
+}
+
+bool tunnel_run(const struct control *control, List *words)
+{
+	struct pollfd listener = {open_socket(), POLLIN, 0};
+	pid_t program = fork_child();
+	List *tunnels = NIL;
+	int status = -1;
+	ListCell *cell;
+
+	if (program == 0)
+		execute(words);
+	while (program > 0 && waitpid(program, &status, WNOHANG) == 0)
+	{
+		int client = poll(&listener, 1, POLL_MS) > 0 ? accept(listener.fd, NULL, NULL) : -1;
+		pid_t tunnel = client >= 0 ? fork_child() : -1;
+
+		if (tunnel == 0)
+			serve(control, client);
+		if (tunnel > 0)
+			tunnels = lappend_int(tunnels, tunnel);
+		if (client >= 0)
+			(void) close(client);
+	}
+	foreach (cell, tunnels)
+		if (kill(lfirst_int(cell), SIGKILL) == 0)
+			(void) waitpid(lfirst_int(cell), NULL, 0);
+	(void) close(listener.fd);
+	(void) unlink(SOCKET_FILE);
+	return status == 0;
+}

@@ -1,0 +1,173 @@
+/*
+ * wal_keeper.c - the background worker that retains WAL for the other members (U19), and does whatever else may have to wait for a disk.
+ *
+ * Any node can become the primary, and has to have the WAL that the others then need.  So each keeps one replication slot of its own, at
+ * the oldest checkpoint that any member has reported.
+ */
+#include "postgres.h"
+
+#include <sys/statvfs.h>
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
+#include "miscadmin.h"
+#include "replication/slot.h"
+#include "replication/walreceiver.h"
+
+#include "base/log_limit.h"
+#include "pg_compat.h"
+#include "engines/physical/board.h"
+#include "engines/physical/node_file.h"
+#include "engines/physical/postmaster.h"
+#include "libs/log/log.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+#include "store/shared/vitals.h"
+#include "store/shared/workers.h"
+
+#define SLOT_NAME "paxoskv"
+#define TURN_MS 200
+#define NOTE_SYNC_MS 1000
+/* The WAL that is retained takes no more than this share of the space that would be free without it. */
+#define DISK_SHARE_DIVISOR 3
+
+typedef struct WalKeeper
+{
+	uint64 synced_ms;
+	uint64 prepared_at_log_bytes;
+	struct plog_preparation preparation;
+	struct log_limit preparation_errors;
+	struct log_limit give_ups;
+} WalKeeper;
+
+/* ---------------------------------------------------------------- the slot */
+
+/* Holding the slot keeps users from dropping it.  If PostgreSQL invalidates it, it terminates this worker first. */
+static void acquire_slot(void)
+{
+	ReplicationSlot *slot = SearchNamedReplicationSlot(SLOT_NAME, true);
+
+	if (slot != NULL && !compat_slot_is_invalid(slot) && slot->data.restart_lsn != InvalidXLogRecPtr)
+	{
+		compat_acquire_slot(SLOT_NAME);
+		return;
+	}
+	if (slot != NULL)
+		ReplicationSlotDrop(SLOT_NAME, true);
+	compat_create_slot(SLOT_NAME);
+	ReplicationSlotReserveWal();
+	ReplicationSlotMarkDirty();
+	ReplicationSlotSave();
+}
+
+/* Staying below max_slot_wal_keep_size saves the slot from invalidation, which would give up the WAL of all members at once. */
+static uint64 retention_limit(uint64 retained)
+{
+	uint64 limit = max_slot_wal_keep_size_mb >= 0 ? (uint64) max_slot_wal_keep_size_mb * 1024 * 1024 / 4 * 3 : PG_UINT64_MAX;
+	struct statvfs disk;
+
+	if (statvfs(XLOGDIR, &disk) == 0)
+		limit = Min(limit, ((uint64) disk.f_bavail * disk.f_frsize + retained) / DISK_SHARE_DIVISOR);
+	return limit;
+}
+
+/* The next checkpoint saves the slot. */
+static void advance_slot(WalKeeper *keeper, XLogRecPtr own_redo)
+{
+	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetFlushRecPtr(NULL);
+	XLogRecPtr kept = MyReplicationSlot->data.restart_lsn;
+	XLogRecPtr wanted = Max(kept, Min(control_keep_lsn(physical_read_control()), own_redo));
+	uint64 limit = retention_limit(end > kept ? end - kept : 0);
+
+	if (end > wanted && end - wanted > limit)
+	{
+		if (end - limit <= own_redo && log_limit_pass(&keeper->give_ups, clock_ms(), NULL))
+			ereport(LOG, (errmsg("paxoskv is giving up WAL that another node still needs"),
+						  errdetail("It would exceed \"max_slot_wal_keep_size\", or a third of the free disk space. "
+									"That node will clone the primary.")));
+		wanted = end - limit;
+	}
+	if (wanted == kept)
+		return;
+	SpinLockAcquire(&MyReplicationSlot->mutex);
+	MyReplicationSlot->data.restart_lsn = wanted;
+	SpinLockRelease(&MyReplicationSlot->mutex);
+	ReplicationSlotMarkDirty();
+	ReplicationSlotsComputeRequiredLSN();
+}
+
+static void retain_wal(WalKeeper *keeper)
+{
+	TimeLineID timeline;
+	XLogRecPtr redo;
+
+	GetOldestRestartPoint(&redo, &timeline);
+	pg_atomic_write_u64(&physical_board->keep_lsn, redo);
+	if (MyReplicationSlot == NULL)
+		acquire_slot();
+	advance_slot(keeper, redo);
+}
+
+/* ---------------------------------------------------------------- other chores */
+
+/* Otherwise the apply worker does this.  Returns whether there is more to do. */
+static bool prepare_log_segments(WalKeeper *keeper)
+{
+	uint64 log_bytes = pg_atomic_read_u64(&paxos_shared->log_bytes);
+	struct plog_options options = {.segment_bytes = (uint64) paxoskv_segment_size, .min_free_segments = 2};
+	struct plog_error error;
+	char directory[MAXPGPATH];
+	bool has_more;
+
+	if (log_bytes == keeper->prepared_at_log_bytes)
+		return false;
+	paxoskv_settings_log_directory(directory);
+	if (plog_prepare_piece(directory, file_ops_posix(), &options, &keeper->preparation, &has_more, &error) != PLOG_OK &&
+		log_limit_pass(&keeper->preparation_errors, clock_ms(), NULL))
+		ereport(LOG, (errmsg("paxoskv could not preallocate log segments: %s", error.message)));
+	if (!has_more)
+		keeper->prepared_at_log_bytes = log_bytes;
+	return has_more;
+}
+
+static bool is_disk_full(const char *path)
+{
+	return disk_has_less_than(path, (uint64) wal_segment_size, 1);
+}
+
+static long take_turn(void *state, bool has_new_settings)
+{
+	WalKeeper *keeper = state;
+	bool is_full = is_disk_full("base") || is_disk_full(XLOGDIR);
+
+	pg_atomic_write_u32(&physical_board->is_disk_full, is_full);
+	pg_atomic_write_u32(&physical_board->is_stopping, server_is_stopping());
+	/* Until then, the startup process may not have loaded the slots. */
+	if (!RecoveryInProgress() || HotStandbyActive())
+	{
+		postmaster_note_running();
+		if (!is_full || MyReplicationSlot != NULL || SearchNamedReplicationSlot(SLOT_NAME, true) != NULL)
+			retain_wal(keeper);
+	}
+	if (GetRecoveryPauseState() != RECOVERY_NOT_PAUSED && postmaster_lacks_resources())
+	{
+		ereport(LOG, (errmsg("paxoskv is restarting the server to raise its settings to those of the primary")));
+		postmaster_restart(SIGINT);
+	}
+	if (clock_ms() >= keeper->synced_ms + NOTE_SYNC_MS)
+	{
+		node_file_sync();
+		keeper->synced_ms = clock_ms();
+	}
+	return prepare_log_segments(keeper) ? 0 : TURN_MS;
+}
+
+void paxoskv_wal_keeper_main(Datum argument)
+{
+	static WalKeeper keeper;
+
+	worker_start(NULL);
+	worker_loop(take_turn, &keeper);
+}
