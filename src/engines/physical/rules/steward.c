@@ -56,9 +56,10 @@ struct wal_position steward_reach(const struct wal_stock *stock)
 	return position_max(stock->needed, stock->found);
 }
 
+/* U20: a former standby of the seed has its system ID, but may lack its last commits, and must not win the second election. */
 bool steward_is_foreign(const struct wal_stock *stock, const struct control *control)
 {
-	return control->system_id != 0 ? stock->system_id != control->system_id : stock->is_replaceable;
+	return stock->is_replaceable || (control->system_id != 0 && stock->system_id != control->system_id);
 }
 
 static struct wal_position end_of_wal(const struct wal_stock *stock, const struct control *control)
