@@ -142,7 +142,10 @@ static void take_report(struct control *control, int place, const struct control
 	node->report = *report;
 	node->report.keep_lsn = keep_lsn;
 	if (has_our_data)
-		node->floor = position_max(node->floor, position_max(report->position, command->floor));
+	{
+		node->floor = position_max(node->floor, report->position);
+		node->found = position_max(node->found, command->floor);
+	}
 	if (control_has_flag(control, place, REPORT_VOTES))
 		node->voted_term = control->term;
 	if (control_has_flag(control, place, REPORT_RENEWS) && report->life == control->primary_life &&
@@ -162,25 +165,65 @@ static bool is_only_seed(const struct control *control, int place)
 	return true;
 }
 
-bool control_can_win(const struct control *control, int place)
+struct wal_position control_reach(const struct control *control, int place)
+{
+	return position_max(control->nodes[place].floor, control->nodes[place].found);
+}
+
+static bool is_candidate(const struct control *control, int place)
+{
+	return control_has_flag(control, place, REPORT_IS_CANDIDATE) &&
+		   ((control->voters.places | control->next_voters.places) >> place & 1) != 0;
+}
+
+/* Returns the nodes whose votes the candidate has, or none if it cannot be the primary. */
+static uint32_t find_supporters(const struct control *control, int place, bool ignores_found)
 {
 	const struct control_report *report = &control->nodes[place].report;
 	uint32_t supporters = 0;
 
-	if (control->primary_id != 0 || !control_has_flag(control, place, REPORT_IS_CANDIDATE) ||
-		((control->voters.places | control->next_voters.places) >> place & 1) == 0)
+	if (!is_candidate(control, place) || report->system_id != control->system_id ||
+		report->position.timeline >= control->term)
+		return 0;
+	for (int i = 0; i < (int) control->config.n_members; i++)
+		if (control->nodes[i].voted_term == control->term &&
+			!position_is_before(report->position,
+								ignores_found ? control->nodes[i].floor : control_reach(control, i)))
+			supporters |= 1u << i;
+	return (supporters >> place & 1) != 0 ? supporters : 0;
+}
+
+static bool is_quorum(const struct control *control, uint32_t places)
+{
+	return voters_have_majority(control->voters, places) &&
+		   voters_have_majority(control->next_voters, places);
+}
+
+/*
+ * A record after a hole is either part of a torn tail or a sign of damage, and a power loss can leave one on every node.  If at most a minority
+ * is damaged, some voter can replay all that was acknowledged.  So such records may be ignored as a last resort, once every voter has reported.
+ */
+static bool wins_despite_holes(const struct control *control, int place)
+{
+	uint32_t supporters = find_supporters(control, place, true);
+	uint32_t others = (control->voters.places | control->next_voters.places) & ~supporters;
+
+	if (!is_quorum(control, supporters))
+		return false;
+	for (int i = 0; i < (int) control->config.n_members; i++)
+		if (((others >> i & 1) != 0 && !control_has_flag(control, i, REPORT_IS_DAMAGED)) ||
+			is_quorum(control, find_supporters(control, i, false)))
+			return false;
+	return true;
+}
+
+bool control_can_win(const struct control *control, int place)
+{
+	if (control->primary_id != 0 || !is_candidate(control, place))
 		return false;
 	if (control->system_id == 0)
 		return is_only_seed(control, place);
-	if (report->system_id != control->system_id ||
-		position_is_before(report->position, control->nodes[place].floor))
-		return false;
-	for (uint32_t i = 0; i < control->config.n_members; i++)
-		if (control->nodes[i].voted_term == control->term &&
-			!position_is_before(report->position, control->nodes[i].floor))
-			supporters |= 1u << i;
-	return voters_have_majority(control->voters, supporters) &&
-		   voters_have_majority(control->next_voters, supporters);
+	return is_quorum(control, find_supporters(control, place, false)) || wins_despite_holes(control, place);
 }
 
 static void claim(struct control *control, int place, const struct control_command *command)

@@ -65,7 +65,8 @@ enum report_flag
 	REPORT_IS_REPLACEABLE = 1 << 2, /* the operator permits replacing its data */
 	REPORT_IS_READY = 1 << 3,       /* it streams from this term's primary, and its replay keeps up */
 	REPORT_IS_CUT_OFF = 1 << 4,     /* it could follow the primary, but gets no WAL */
-	REPORT_RENEWS = 1 << 5
+	REPORT_RENEWS = 1 << 5,
+	REPORT_IS_DAMAGED = 1 << 6 /* it cannot replay all the WAL that it is known to have had */
 };
 
 struct control_report
@@ -136,6 +137,7 @@ struct control_node
 	uint64_t voted_term;
 	struct wal_position
 		floor; /* U16: the highest position that it has reported, which is what its vote counts as */
+	struct wal_position found; /* the highest intact record that it has seen after a hole */
 };
 
 /* A voter that the configuration has dropped loses its bit, but still counts in the size. */
@@ -183,6 +185,8 @@ void control_reconfigure(struct control *control, const struct paxos_config *con
 
 /* Returns the node's place, or -1 if it is no member or is leaving. */
 int control_place(const struct control *control, uint32_t node_id);
+/* The highest position that the node may have acknowledged, as far as its reports say. */
+struct wal_position control_reach(const struct control *control, int place);
 /* Whether that node's claim would succeed now. */
 bool control_can_win(const struct control *control, int place);
 /* Whether the node's last report is of this term, and has that flag. */

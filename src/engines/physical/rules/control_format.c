@@ -156,6 +156,7 @@ static void code_control(Codec *codec, struct control *control)
 		code_report(codec, &control->nodes[i].report);
 		code_u64(codec, &control->nodes[i].voted_term);
 		code_position(codec, &control->nodes[i].floor);
+		code_position(codec, &control->nodes[i].found);
 	}
 	code_u64(codec, &control->system_id);
 	code_u64(codec, &control->term);

@@ -74,17 +74,25 @@ static bool has_unused_timeline(const struct wal_stock *stock, const struct cont
 	return !steward_is_foreign(stock, control) && stock->newest_timeline > steward_reach(stock).timeline;
 }
 
-bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts)
+/* Whether the node is known to have had WAL beyond "end", and no rewind has removed that. */
+static bool had_more_than(const struct wal_stock *stock, const struct steward_facts *facts,
+						  struct wal_position end)
 {
-	const struct wal_stock *stock = &steward->stock;
 	int place = control_place(facts->control, facts->node_id);
 	struct wal_position had;
 
-	if (place < 0 || has_unused_timeline(stock, facts->control))
+	if (place < 0)
 		return false;
 	had = position_max(facts->control->nodes[place].floor, stock->acknowledged);
-	return position_is_before(end_of_wal(stock, facts->control), had) &&
-		   !position_equals(had, stock->excused);
+	return position_is_before(end, had) && !position_equals(had, stock->excused);
+}
+
+bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts)
+{
+	const struct wal_stock *stock = &steward->stock;
+
+	return !has_unused_timeline(stock, facts->control) &&
+		   had_more_than(stock, facts, end_of_wal(stock, facts->control));
 }
 
 /* ---------------------------------------------------------------- conditions of a standby */
@@ -149,7 +157,11 @@ static bool needs_clone(const struct turn *t)
 /* U16: the node's votes must go on covering the WAL that it is about to give up. */
 static bool is_floor_published(const struct turn *t)
 {
-	return !position_is_before(t->control->nodes[t->place].floor, end_of_wal(&t->steward->stock, t->control));
+	const struct wal_stock *stock = &t->steward->stock;
+
+	return steward_is_foreign(stock, t->control) ||
+		   (!position_is_before(t->control->nodes[t->place].floor, stock->replayed) &&
+			!position_is_before(control_reach(t->control, t->place), stock->found));
 }
 
 static bool should_clone(const struct turn *t)
@@ -472,12 +484,16 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 		report->position = stock->replayed;
 		command->floor = stock->found;
 	}
+	if (has_unused_timeline(stock, t->control))
+		return;
+	if (had_more_than(stock, t->facts, report->position))
+		report->flags |= REPORT_IS_DAMAGED;
 	/* U17: a node that has lost WAL cannot know how much it has acknowledged. */
-	if (has_unused_timeline(stock, t->control) || steward_has_lost_wal(t->steward, t->facts))
+	if (steward_has_lost_wal(t->steward, t->facts))
 		return;
 	report->flags |= REPORT_VOTES;
 	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent &&
-		!position_is_before(stock->replayed, stock->found) && t->facts->has_log)
+		(report->flags & REPORT_IS_DAMAGED) == 0 && t->facts->has_log)
 		report->flags |= REPORT_IS_CANDIDATE;
 }
 
