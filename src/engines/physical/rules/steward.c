@@ -38,15 +38,20 @@ static uint32_t bit_of(const struct control *control, uint32_t node_id)
 	return place >= 0 ? 1u << place : 0;
 }
 
-/* Whether live voters other than this node, all with that flag in their reports, are a majority. */
-static bool others_have_majority(const struct turn *t, enum report_flag flag)
+/* The places of the other live members that have that flag in their reports. */
+static uint32_t others_with(const struct turn *t, enum report_flag flag)
 {
 	uint32_t places = 0;
 
 	for (int i = 0; i < (int) t->control->config.n_members; i++)
 		if (i != t->place && control_has_flag(t->control, i, flag))
 			places |= 1u << i;
-	return voters_have_majority(t->control->next_voters, places & t->facts->live);
+	return places & t->facts->live;
+}
+
+static bool others_have_majority(const struct turn *t, enum report_flag flag)
+{
+	return voters_have_majority(t->control->next_voters, others_with(t, flag));
 }
 
 /* ---------------------------------------------------------------- the stock */
@@ -603,6 +608,15 @@ static bool should_give_up_transfer(const struct turn *t)
 			(bit_of(t->control, t->control->transfer.successor) & t->facts->live) == 0);
 }
 
+/* If the election needs this node's vote, it may win again, and each such term would abort the clone of the voter that is missing. */
+static bool may_seek_relief(const struct turn *t)
+{
+	uint32_t others = t->control->voters.places & t->facts->live & ~(1u << t->place);
+
+	return t->facts->now_ms >= t->steward->relief_due_ms &&
+		   (others_have_majority(t, REPORT_IS_READY) || (others & ~others_with(t, REPORT_IS_READY)) == 0);
+}
+
 /* Returns the kind of command that the primary has to submit between its renewals, or 0. */
 static uint32_t choose_as_primary(const struct turn *t, struct control_command *command)
 {
@@ -627,7 +641,7 @@ static uint32_t choose_as_primary(const struct turn *t, struct control_command *
 		command->voters = facts->wanted_voters;
 		return CONTROL_ANNOUNCE;
 	}
-	if (facts->relief.successor == 0 || facts->now_ms < steward->relief_due_ms)
+	if (facts->relief.successor == 0 || !may_seek_relief(t))
 		return 0;
 	steward->relief_due_ms = facts->now_ms + RELIEF_PAUSE_MS;
 	command->transfer = facts->relief;
