@@ -199,16 +199,23 @@ static bool is_quorum(const struct control *control, uint32_t places)
 		   voters_have_majority(control->next_voters, places);
 }
 
+/* Half of the voters have a node in common with any majority that has acknowledged a commit. */
+static bool is_half(struct voter_set set, uint32_t places)
+{
+	return 2 * (uint32_t) __builtin_popcount(set.places & places) >= set.size;
+}
+
 /*
- * A record after a hole is either part of a torn tail or a sign of damage, and a power loss can leave one on every node.  If at most a minority
- * is damaged, some voter can replay all that was acknowledged.  So such records may be ignored as a last resort, once every voter has reported.
+ * The last resort, once every voter has reported and nobody has a quorum.  A record after a hole is either part of a torn tail or a sign of
+ * damage, and a power loss can leave one on every node.  If at most half of the voters are damaged, one of the others can replay all that was
+ * acknowledged, so such records may be ignored, and so may the voters that know of their damage.
  */
-static bool wins_despite_holes(const struct control *control, int place)
+static bool wins_despite_damage(const struct control *control, int place)
 {
 	uint32_t supporters = find_supporters(control, place, true);
 	uint32_t others = (control->voters.places | control->next_voters.places) & ~supporters;
 
-	if (!is_quorum(control, supporters))
+	if (!is_half(control->voters, supporters) || !is_half(control->next_voters, supporters))
 		return false;
 	for (int i = 0; i < (int) control->config.n_members; i++)
 		if (((others >> i & 1) != 0 && !control_has_flag(control, i, REPORT_IS_DAMAGED)) ||
@@ -223,7 +230,7 @@ bool control_can_win(const struct control *control, int place)
 		return false;
 	if (control->system_id == 0)
 		return is_only_seed(control, place);
-	return is_quorum(control, find_supporters(control, place, false)) || wins_despite_holes(control, place);
+	return is_quorum(control, find_supporters(control, place, false)) || wins_despite_damage(control, place);
 }
 
 static void claim(struct control *control, int place, const struct control_command *command)

@@ -476,6 +476,17 @@ bool steward_has_joined_term(const struct steward *steward, const struct steward
 
 /* ---------------------------------------------------------------- commands */
 
+/* A page is only written after its WAL has been flushed, so a hole before "needed" is no torn tail. */
+static bool is_damaged(const struct turn *t)
+{
+	const struct wal_stock *stock = &t->steward->stock;
+
+	if (steward_is_foreign(stock, t->control))
+		return steward_has_lost_wal(t->steward, t->facts);
+	return had_more_than(stock, t->facts, stock->replayed) ||
+		   (!stock->is_consistent && !position_is_before(stock->found, stock->needed));
+}
+
 static void describe_fenced(const struct turn *t, struct control_command *command)
 {
 	const struct wal_stock *stock = &t->steward->stock;
@@ -491,7 +502,7 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 	}
 	if (has_unused_timeline(stock, t->control))
 		return;
-	if (had_more_than(stock, t->facts, report->position))
+	if (is_damaged(t))
 		report->flags |= REPORT_IS_DAMAGED;
 	/* U17: a node that has lost WAL cannot know how much it has acknowledged. */
 	if (steward_has_lost_wal(t->steward, t->facts))
