@@ -368,6 +368,9 @@ static void watch_control(const struct turn *t, struct term_lease *lease)
 		steward->established_ms = now_ms;
 	if (!t->facts->has_quorum)
 		steward->no_quorum_ms = now_ms;
+	/* M2: the primary may have extended its lease by pulses that this node, not yet a member, did not have to echo. */
+	if (is_in(steward, IN(STARTING)))
+		steward->renewal_ms = now_ms;
 	if (control->renewal_slot == steward->seen_renewal)
 		return;
 	steward->seen_renewal = control->renewal_slot;
