@@ -648,7 +648,10 @@ static uint32_t choose_as_primary(const struct turn *t, struct control_command *
 		return CONTROL_TRANSFER;
 	if (!is_in(steward, IN(SERVING)) || !control->is_established || control_voters_are_changing(control))
 		return 0;
-	if (facts->wanted_voters != 0 && facts->wanted_voters != control->voters.places)
+	/* A stop sign that follows a late announcement can drop a voter, which then still counts in the size. */
+	if (facts->wanted_voters != 0 &&
+		(facts->wanted_voters != control->voters.places ||
+		 (uint32_t) __builtin_popcount(facts->wanted_voters) != control->voters.size))
 	{
 		command->epoch = control->config.epoch;
 		command->generation = control->generation;
