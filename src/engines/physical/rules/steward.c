@@ -38,15 +38,20 @@ static uint32_t bit_of(const struct control *control, uint32_t node_id)
 	return place >= 0 ? 1u << place : 0;
 }
 
-/* Whether live voters other than this node, all with that flag in their reports, are a majority. */
-static bool others_have_majority(const struct turn *t, enum report_flag flag)
+/* The places of the other live members that have that flag in their reports. */
+static uint32_t others_with(const struct turn *t, enum report_flag flag)
 {
 	uint32_t places = 0;
 
 	for (int i = 0; i < (int) t->control->config.n_members; i++)
 		if (i != t->place && control_has_flag(t->control, i, flag))
 			places |= 1u << i;
-	return voters_have_majority(t->control->next_voters, places & t->facts->live);
+	return places & t->facts->live;
+}
+
+static bool others_have_majority(const struct turn *t, enum report_flag flag)
+{
+	return voters_have_majority(t->control->next_voters, others_with(t, flag));
 }
 
 /* ---------------------------------------------------------------- the stock */
@@ -56,9 +61,10 @@ struct wal_position steward_reach(const struct wal_stock *stock)
 	return position_max(stock->needed, stock->found);
 }
 
+/* U20: a former standby of the seed has its system ID, but may lack its last commits, and must not win the second election. */
 bool steward_is_foreign(const struct wal_stock *stock, const struct control *control)
 {
-	return control->system_id != 0 ? stock->system_id != control->system_id : stock->is_replaceable;
+	return stock->is_replaceable || (control->system_id != 0 && stock->system_id != control->system_id);
 }
 
 static struct wal_position end_of_wal(const struct wal_stock *stock, const struct control *control)
@@ -73,17 +79,25 @@ static bool has_unused_timeline(const struct wal_stock *stock, const struct cont
 	return !steward_is_foreign(stock, control) && stock->newest_timeline > steward_reach(stock).timeline;
 }
 
-bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts)
+/* Whether the node is known to have had WAL beyond "end", and no rewind has removed that. */
+static bool had_more_than(const struct wal_stock *stock, const struct steward_facts *facts,
+						  struct wal_position end)
 {
-	const struct wal_stock *stock = &steward->stock;
 	int place = control_place(facts->control, facts->node_id);
 	struct wal_position had;
 
-	if (place < 0 || has_unused_timeline(stock, facts->control))
+	if (place < 0)
 		return false;
 	had = position_max(facts->control->nodes[place].floor, stock->acknowledged);
-	return position_is_before(end_of_wal(stock, facts->control), had) &&
-		   !position_equals(had, stock->excused);
+	return position_is_before(end, had) && !position_equals(had, stock->excused);
+}
+
+bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts)
+{
+	const struct wal_stock *stock = &steward->stock;
+
+	return !has_unused_timeline(stock, facts->control) &&
+		   had_more_than(stock, facts, end_of_wal(stock, facts->control));
 }
 
 /* ---------------------------------------------------------------- conditions of a standby */
@@ -148,7 +162,11 @@ static bool needs_clone(const struct turn *t)
 /* U16: the node's votes must go on covering the WAL that it is about to give up. */
 static bool is_floor_published(const struct turn *t)
 {
-	return !position_is_before(t->control->nodes[t->place].floor, end_of_wal(&t->steward->stock, t->control));
+	const struct wal_stock *stock = &t->steward->stock;
+
+	return steward_is_foreign(stock, t->control) ||
+		   (!position_is_before(t->control->nodes[t->place].floor, stock->replayed) &&
+			!position_is_before(control_reach(t->control, t->place), stock->found));
 }
 
 static bool should_clone(const struct turn *t)
@@ -350,6 +368,9 @@ static void watch_control(const struct turn *t, struct term_lease *lease)
 		steward->established_ms = now_ms;
 	if (!t->facts->has_quorum)
 		steward->no_quorum_ms = now_ms;
+	/* M2: the primary may have extended its lease by pulses that this node, not yet a member, did not have to echo. */
+	if (is_in(steward, IN(STARTING)))
+		steward->renewal_ms = now_ms;
 	if (control->renewal_slot == steward->seen_renewal)
 		return;
 	steward->seen_renewal = control->renewal_slot;
@@ -458,6 +479,17 @@ bool steward_has_joined_term(const struct steward *steward, const struct steward
 
 /* ---------------------------------------------------------------- commands */
 
+/* A page is only written after its WAL has been flushed, so a hole before "needed" is no torn tail. */
+static bool is_damaged(const struct turn *t)
+{
+	const struct wal_stock *stock = &t->steward->stock;
+
+	if (steward_is_foreign(stock, t->control))
+		return steward_has_lost_wal(t->steward, t->facts);
+	return had_more_than(stock, t->facts, stock->replayed) ||
+		   (!stock->is_consistent && !position_is_before(stock->found, stock->needed));
+}
+
 static void describe_fenced(const struct turn *t, struct control_command *command)
 {
 	const struct wal_stock *stock = &t->steward->stock;
@@ -471,12 +503,16 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 		report->position = stock->replayed;
 		command->floor = stock->found;
 	}
+	if (has_unused_timeline(stock, t->control))
+		return;
+	if (is_damaged(t))
+		report->flags |= REPORT_IS_DAMAGED;
 	/* U17: a node that has lost WAL cannot know how much it has acknowledged. */
-	if (has_unused_timeline(stock, t->control) || steward_has_lost_wal(t->steward, t->facts))
+	if (steward_has_lost_wal(t->steward, t->facts))
 		return;
 	report->flags |= REPORT_VOTES;
 	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent &&
-		!position_is_before(stock->replayed, stock->found) && t->facts->has_log)
+		(report->flags & REPORT_IS_DAMAGED) == 0 && t->facts->has_log)
 		report->flags |= REPORT_IS_CANDIDATE;
 }
 
@@ -586,6 +622,15 @@ static bool should_give_up_transfer(const struct turn *t)
 			(bit_of(t->control, t->control->transfer.successor) & t->facts->live) == 0);
 }
 
+/* If the election needs this node's vote, it may win again, and each such term would abort the clone of the voter that is missing. */
+static bool may_seek_relief(const struct turn *t)
+{
+	uint32_t others = t->control->voters.places & t->facts->live & ~(1u << t->place);
+
+	return t->facts->now_ms >= t->steward->relief_due_ms &&
+		   (others_have_majority(t, REPORT_IS_READY) || (others & ~others_with(t, REPORT_IS_READY)) == 0);
+}
+
 /* Returns the kind of command that the primary has to submit between its renewals, or 0. */
 static uint32_t choose_as_primary(const struct turn *t, struct control_command *command)
 {
@@ -603,14 +648,17 @@ static uint32_t choose_as_primary(const struct turn *t, struct control_command *
 		return CONTROL_TRANSFER;
 	if (!is_in(steward, IN(SERVING)) || !control->is_established || control_voters_are_changing(control))
 		return 0;
-	if (facts->wanted_voters != 0 && facts->wanted_voters != control->voters.places)
+	/* A stop sign that follows a late announcement can drop a voter, which then still counts in the size. */
+	if (facts->wanted_voters != 0 &&
+		(facts->wanted_voters != control->voters.places ||
+		 (uint32_t) __builtin_popcount(facts->wanted_voters) != control->voters.size))
 	{
 		command->epoch = control->config.epoch;
 		command->generation = control->generation;
 		command->voters = facts->wanted_voters;
 		return CONTROL_ANNOUNCE;
 	}
-	if (facts->relief.successor == 0 || facts->now_ms < steward->relief_due_ms)
+	if (facts->relief.successor == 0 || !may_seek_relief(t))
 		return 0;
 	steward->relief_due_ms = facts->now_ms + RELIEF_PAUSE_MS;
 	command->transfer = facts->relief;
