@@ -15,7 +15,6 @@
 #include "catalog/pg_control.h"
 #include "commands/tablespace.h"
 #include "common/file_perm.h"
-#include "libpq/libpq.h"
 #include "miscadmin.h"
 #include "postmaster/autovacuum.h"
 #include "storage/ipc.h"

@@ -119,6 +119,9 @@ static void describe_standby(StewardWorker *worker)
 	worker->position = facts->position;
 	if (is_parked && worker->steward.state != STEWARD_PROMOTING && worker->steward.state != STEWARD_CLONING)
 		take_stock(worker);
+	/* The operator's order takes effect now, and not at the next election, which may need this node's vote. */
+	if (worker->steward.state == STEWARD_FOLLOWING && access(REPLACE_SIGNAL_FILE, F_OK) == 0)
+		receiver_fence();
 	watch_clone(worker);
 	facts->clone = worker->clone;
 }
