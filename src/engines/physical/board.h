@@ -63,7 +63,6 @@ typedef struct Sender
 {
 	uint32 node_id; /* 0 if the entry is free */
 	pid_t pid;
-	struct WalSnd *state;
 } Sender;
 
 typedef struct SendersBoard

@@ -162,7 +162,8 @@ static bool log_in(Permit permit, MemoryContext memory)
 		report_failure();
 		if (connection.reply.verdict != VERDICT_NONE)
 			return false;
-		pause_for(pause_ms);
+		for (uint64 due = clock_ms() + (uint64) pause_ms; request_time_left(due) > 0 && !is_fenced();)
+			pause_for(request_time_left(due));
 	}
 	return false;
 }

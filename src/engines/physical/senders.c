@@ -123,14 +123,12 @@ static void pause_or_refuse(uint64 term, uint64 deadline)
 	term_sleep(POLL_MS);
 }
 
-/* The entry must not become free while other senders still count this one. */
+/* PostgreSQL assigns a sender's own slot after the login, and so releases it before this, when other senders count it no longer. */
 static void release_entry(int code, Datum entry)
 {
 	SendersBoard *board = &physical_board->senders;
 
-	SpinLockAcquire(&MyWalSnd->mutex);
-	MyWalSnd->sync_standby_priority = 0;
-	SpinLockRelease(&MyWalSnd->mutex);
+	Assert(MyWalSnd == NULL);
 	SpinLockAcquire(&board->mutex);
 	*(Sender *) DatumGetPointer(entry) = (Sender){0};
 	SpinLockRelease(&board->mutex);
@@ -163,7 +161,7 @@ static bool try_take_entry(uint64 term, uint32 node_id)
 	if (older != 0 || board->term != term || !is_admitted(board, node_id))
 		entry = NULL;
 	if (entry != NULL)
-		*entry = (Sender){node_id, MyProcPid, MyWalSnd};
+		*entry = (Sender){node_id, MyProcPid};
 	SpinLockRelease(&board->mutex);
 	if (older != 0)
 		(void) kill(older, SIGTERM);
@@ -324,6 +322,20 @@ void senders_isolate(uint32 node_id)
 	SpinLockRelease(&board->mutex);
 }
 
+static XLogRecPtr acknowledged_to(pid_t sender)
+{
+	XLogRecPtr lsn = InvalidXLogRecPtr;
+
+	for (WalSnd *slot = WalSndCtl->walsnds; slot < WalSndCtl->walsnds + max_wal_senders; slot++)
+	{
+		SpinLockAcquire(&slot->mutex);
+		if (slot->pid == sender)
+			lsn = slot->flush;
+		SpinLockRelease(&slot->mutex);
+	}
+	return lsn;
+}
+
 /* The signal is repeated, because a sender can block while it reports the first one to a node that does not read. */
 void senders_tend(struct steward_facts *facts)
 {
@@ -342,10 +354,7 @@ void senders_tend(struct steward_facts *facts)
 		facts->senders |= 1u << (place >= 0 ? place : PAXOS_MAX_MEMBERS);
 		if (place < 0 || !is_admitted(&board, sender->node_id))
 			(void) kill(sender->pid, SIGTERM);
-		if (sender->node_id != facts->control->transfer.successor)
-			continue;
-		SpinLockAcquire(&sender->state->mutex);
-		facts->successor_lsn = sender->state->pid == sender->pid ? sender->state->flush : 0;
-		SpinLockRelease(&sender->state->mutex);
+		if (sender->node_id == facts->control->transfer.successor)
+			facts->successor_lsn = acknowledged_to(sender->pid);
 	}
 }

@@ -460,7 +460,7 @@ static long take_turn(void *state, bool has_new_settings)
 	explain_wait(worker);
 	is_settling = boot_clock_ms() < Max(steward->entered_ms, steward->term_ms) + worker->facts.timeout_ms;
 	/* A sender ignores acknowledgments until it has caught up, and may then have nothing more to send. */
-	if (steward->state == STEWARD_FOLLOWING && is_settling)
+	if (steward->state == STEWARD_FOLLOWING && worker->facts.is_streaming && is_settling)
 		WalRcvForceReply();
 	return is_settling || steward->state == STEWARD_DRAINING ? BUSY_TURN_MS : TURN_MS;
 }

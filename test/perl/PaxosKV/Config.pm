@@ -39,6 +39,14 @@ paxoskv.primary_timeout = '8s'
 max_connections = 250
 log_statement = none
 SETTINGS
+	physical => <<'SETTINGS',
+# A test has to wait this long after each crash, and must not lose its primary to a busy machine.
+paxoskv.primary_timeout = '6s'
+# Each clone and each rewind copies the WAL.
+max_wal_size = '64MB'
+min_wal_size = '32MB'
+log_statement = none
+SETTINGS
 	shard_faults => <<'SETTINGS',
 # The tests search the server log for SQLSTATEs.
 log_line_prefix = '%m [%p] %e '
