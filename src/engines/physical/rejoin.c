@@ -372,6 +372,9 @@ void rejoin_order_install(void)
 
 static RejoinPhase make_room_for_clone(void)
 {
+	/* pg_basebackup writes this file last.  Somebody may have cleaned up the stage. */
+	if (!exists(STAGE "/" XLOG_CONTROL_FILE))
+		return exists("base") ? REJOIN_NONE : REJOIN_TAINTED;
 	remove_data();
 	remove_tree(TABLESPACES);
 	remove_tree(REPLACE_SIGNAL_FILE);

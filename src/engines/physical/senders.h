@@ -32,7 +32,7 @@ extern char senders_read_reply(Link *link, Reply *reply);
 
 /* See Replicator.admit_peer. */
 extern void senders_admit(Port *port, uint32 node_id, const char *request);
-/* A login of the relay role has failed, perhaps because that role is missing or has been changed. */
+/* Creates or restores the relay role in the background, at the start of a term and when its login has failed. */
 extern void senders_repair_role(void);
 
 /* For the steward: see ACTION_RECOUNT, ACTION_COUNT and ACTION_ISOLATE. */

@@ -55,7 +55,7 @@ typedef struct StewardWorker
 	uint64 stopping_ms; /* since when the server has been shutting down, or 0 */
 	bool has_explained; /* why this node cannot follow */
 
-	pid_t clone_job; /* 0 if none is running */
+	pid_t clone_job; /* positive while one is running */
 	enum job_state clone;
 
 	/* As the primary */
@@ -215,13 +215,13 @@ static void start_clone(StewardWorker *worker)
 
 	ereport(LOG, (errmsg("paxoskv is cloning the primary, node %u", control->primary_id), errdetail_internal("%s", reason)));
 	physical_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
-	worker->clone_job = Max(tunnel_start_job(rejoin_stage_clone, control), 0);
-	worker->clone = worker->clone_job != 0 ? JOB_PENDING : JOB_FAILED;
+	worker->clone_job = tunnel_start_job(rejoin_stage_clone, control);
+	worker->clone = worker->clone_job > 0 ? JOB_PENDING : JOB_FAILED;
 }
 
 static void stop_clone(StewardWorker *worker)
 {
-	if (worker->clone_job != 0 && kill(-worker->clone_job, SIGKILL) == 0)
+	if (worker->clone_job > 0 && kill(-worker->clone_job, SIGKILL) == 0)
 		while (waitpid(-worker->clone_job, NULL, 0) > 0)
 			continue;
 	worker->clone_job = 0;
@@ -315,6 +315,7 @@ static void act(StewardWorker *worker, enum steward_action action)
 			break;
 		case ACTION_COUNT:
 			senders_open(facts->control);
+			senders_repair_role();
 			break;
 		case ACTION_BEGIN_DRAIN:
 			worker->drain = JOB_PENDING;

@@ -1,0 +1,105 @@
+# A node rejoins by itself after a kill in any phase, with a tablespace and a separate pg_wal, and never replaces data unasked (U15, U20).
+
+use strict;
+use warnings;
+
+use File::Path qw(make_path);
+use PaxosKV::Physical;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my %phases = (ordered => 1, undo => 2, tainted => 3, staged => 4, moving => 5);
+my $tablespace;
+
+sub location { my ($cluster, $id) = @_; return $cluster->node($id)->basedir . '/table space=x'; }
+
+# The seed has data from before it was a node.
+sub prepare
+{
+	my ($cluster) = @_;
+	my $seed = $cluster->node(1);
+	for my $id ($cluster->ids)
+	{
+		my ($data, $wal) = ($cluster->node($id)->data_dir, $cluster->node($id)->basedir . '/wal');
+		rename "$data/pg_wal", $wal and symlink $wal, "$data/pg_wal" or die $!;
+		make_path(location($cluster, $id));
+	}
+	$seed->append_conf('postgresql.auto.conf', "shared_preload_libraries = ''");
+	$seed->start;
+	$seed->safe_psql('postgres',
+		"CREATE TABLESPACE s LOCATION '${\location($cluster, 1)}'; CREATE TABLE big TABLESPACE s AS SELECT generate_series(1, 10000) AS n");
+	$tablespace = $seed->safe_psql('postgres', "ALTER SYSTEM RESET ALL; SELECT oid FROM pg_tablespace WHERE spcname = 's'");
+	$seed->stop;
+	symlink location($cluster, 2), $cluster->node(2)->data_dir . "/pg_tblspc/$tablespace";
+	unlink $cluster->node(3)->data_dir . '/paxoskv_replace.signal';
+	return;
+}
+
+my $cluster = PaxosKV::Physical->new(prepare => \&prepare, start => 0, conf => "paxoskv.primary_timeout = '3s'\n");
+$cluster->start($cluster->ids);
+ok($cluster->wait_for_log(3, qr/waits until all voters but one have the file/), 'with two possible seeds, the cluster waits for an order');
+is($cluster->query($_, 'SELECT pg_is_in_recovery()'), 't', "... and node $_ is no primary") for $cluster->ids;
+$cluster->permit_replacing(3);
+ok($cluster->wait_for_log(3, qr/cannot clone the tablespace.*\n.*files of another server/), "a clone does not take another server's tablespace");
+symlink location($cluster, 3), $cluster->node(3)->data_dir . "/pg_tblspc/$tablespace";
+$cluster->populate;
+
+my $sum = 50005000;
+
+sub is_whole
+{
+	my ($id, $how, $what) = @_;
+	my $data = $cluster->node($id)->data_dir;
+	$cluster->is_everywhere('SELECT sum(n) FROM big', $sum, $what);
+	is($cluster->rejoins($id) =~ s/\b(\w+)( \1)+/$1/gr, $how, "... by: $how");
+	is(join(' ', readlink "$data/pg_tblspc/$tablespace", -l "$data/pg_wal"), location($cluster, $id) . ' 1', '... with its own directories');
+	return;
+}
+
+sub kill_in_phase
+{
+	my ($id, $phase, $begin) = @_;
+	my $node = $cluster->node($id);
+	$node->append_conf('postgresql.auto.conf', "paxoskv.suspend_at = 'rejoin_phase_$phases{$phase}'");
+	$begin->();
+	$cluster->wait_for_log($id, qr/suspended at rejoin_phase_$phases{$phase}/);
+	$cluster->kill($id);
+	$node->adjust_conf('postgresql.auto.conf', 'paxoskv.suspend_at', undef);
+	$cluster->change('UPDATE big SET n = n + 1 WHERE n % 100 = 0 OR n = 0; INSERT INTO big VALUES (1)');
+	$sum = $cluster->query($cluster->primary, 'SELECT sum(n) FROM big');
+	return $node->launch;
+}
+
+for my $case ([ ordered => 'rewind' ], [ undo => 'rewind' ], [ tainted => 'discard clone' ], [ moving => 'rewind' ])
+{
+	my ($phase, $how) = @$case;
+	my $id = $cluster->settle;
+	$cluster->diverge('UPDATE big SET n = 0');
+	kill_in_phase($id, $phase, sub { $cluster->node($id)->launch });
+	is_whole($id, $how, "a node whose rewind was killed in phase \"$phase\" rejoins");
+}
+
+for my $phase (qw(staged moving))
+{
+	my ($id) = $cluster->standbys;
+	kill_in_phase($id, $phase, sub { $cluster->stop($id); $cluster->permit_replacing($id); $cluster->node($id)->launch });
+	is_whole($id, 'clone', "a node whose clone was killed in phase \"$phase\" rejoins");
+}
+
+# ---------------------------------------------------------------- a stop wins
+
+{
+	my $id = $cluster->settle;
+	my $node = $cluster->node($id);
+	$cluster->diverge('UPDATE big SET n = 0');
+	$node->append_conf('postgresql.auto.conf', "paxoskv.suspend_at = 'rejoin_phase_$phases{undo}'");
+	$node->launch;
+	$cluster->wait_for_log($id, qr/suspended at rejoin_phase/);
+	$cluster->stop($id);
+	ok($cluster->wait_for('all processes to end', sub { !$cluster->is_up($id) }), 'a server can be stopped during a rewind');
+	$node->adjust_conf('postgresql.auto.conf', 'paxoskv.suspend_at', undef);
+	$node->launch;
+	is_whole($id, 'rewind', '... and rejoins later');
+}
+
+done_testing();

@@ -1,0 +1,108 @@
+# A node that has lost WAL, or has WAL that no election has authorized, does not help to elect a primary that lacks commits (U6, U17).
+
+use strict;
+use warnings;
+
+use PaxosKV::Physical;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Physical->new(conf => "paxoskv.primary_timeout = '2s'\n");
+my $total = 0;
+
+sub insert { my ($id) = @_; $total += 100; return $cluster->query($id, 'INSERT INTO t SELECT generate_series(1, 100)'); }
+
+sub zero_wal
+{
+	my ($id, $file, $offset) = @_;
+	open my $handle, '+<', $cluster->node($id)->data_dir . "/pg_wal/$file" or die $!;
+	seek $handle, $offset, 0;
+	print $handle "\0" x 64;
+	return close $handle;
+}
+
+# The witness and the primary have a commit that the third node lacks.  Then the witness loses it, and the primary fails.
+sub lose_commit
+{
+	my ($what, $prepare, $damage) = @_;
+	my $primary = $cluster->settle;
+	my ($witness, $behind) = $cluster->standbys;
+	$prepare->($witness);
+	$cluster->settle;
+	$cluster->kill($behind);
+	my @place = split /\|/, $cluster->query($primary, 'SELECT * FROM pg_walfile_name_offset(pg_current_wal_insert_lsn())');
+	insert($primary);
+	$cluster->kill($_) for $primary, $witness;
+	$damage->($witness, @place);
+	$cluster->start($witness, $behind);
+	$cluster->wait_for('the term to end', sub { $cluster->status($behind, 'primary_id IS NULL AND quorum') eq 't' });
+	$cluster->query($behind, 'SELECT pg_sleep(2)');
+	is(join(' ', map { $cluster->query($_, 'SELECT pg_is_in_recovery()') } $witness, $behind), 't t', "$what: no primary is elected");
+	like($cluster->status($witness, 'replay_error'), qr/lost WAL/, '... and the node says why');
+	$cluster->start($primary);
+	$cluster->is_everywhere('SELECT count(*) FROM t', $total, '... until the commit is back');
+	is($cluster->rejoins($witness), 'clone', '... and the damaged node has been cloned');
+	return;
+}
+
+lose_commit('damaged WAL', sub { }, \&zero_wal);
+
+my $image = PostgreSQL::Test::Utils::tempdir();
+lose_commit(
+	'data that was put back from an image',
+	sub {
+		$cluster->stop($_[0]);
+		system_or_bail('cp', '-a', (map { $cluster->node($_[0])->data_dir . "/$_" } qw(base global pg_wal pg_xact paxoskv/pgsql_tmp_physical)), $image);
+		$cluster->start($_[0]);
+		insert($cluster->settle);
+		$cluster->query($cluster->settle, 'SELECT pg_sleep(2)');
+	},
+	sub {
+		my $data = $cluster->node($_[0])->data_dir;
+		system_or_bail('sh', '-ec', 'cd "$1"; rm -r base global pg_wal pg_xact paxoskv/pgsql_tmp_physical; mv "$2"/pgsql_tmp* paxoskv; mv "$2"/* .', 'sh', $data, $image);
+	});
+
+# ---------------------------------------------------------------- a promotion by hand
+
+my $primary = $cluster->settle;
+my ($rogue) = $cluster->standbys;
+my $node = $cluster->node($rogue);
+$cluster->stop($rogue);
+$node->append_conf('postgresql.auto.conf', "shared_preload_libraries = ''\nmax_wal_senders = 10\nwal_level = replica");
+$node->start;
+$node->promote;
+$node->safe_psql('postgres', 'DELETE FROM t; ALTER SYSTEM RESET ALL');
+$node->stop;
+insert($primary);
+$cluster->start($rogue);
+ok($cluster->wait_for_log($rogue, qr/does not replace a node's data without an order/), 'a node that was promoted without the extension keeps its data');
+$cluster->kill($primary);
+$cluster->start($primary);
+isnt($cluster->primary, $rogue, '... but does not win an election');
+$cluster->permit_replacing($rogue);
+$cluster->is_everywhere('SELECT count(*) FROM t', $total, '... and rejoins when the operator says so');
+
+# ---------------------------------------------------------------- what must not delay an election (U4)
+
+$primary = $cluster->settle;
+my @standbys = $cluster->standbys;
+my $reader = $cluster->client($standbys[0]);
+$cluster->configure($standbys[0], "max_standby_streaming_delay = -1\nmax_standby_archive_delay = -1\n");
+$reader->ask($_) for 'BEGIN', 'SELECT count(*) FROM t';
+$cluster->query($standbys[1], 'SELECT pg_wal_replay_pause()');
+$cluster->query($primary, 'TRUNCATE t');
+$cluster->kill($primary);
+is($cluster->query($cluster->primary, 'SELECT count(*) FROM t'), 0, 'neither a reader nor a paused replay holds up a failover');
+
+# ---------------------------------------------------------------- settings that a standby must match
+
+$cluster->start($primary);
+$cluster->settle;
+$cluster->node($primary)->append_conf('postgresql.conf', 'max_connections = 150');
+$cluster->stop($primary);
+$cluster->start($primary);
+$cluster->settle;
+$cluster->try($primary, "SELECT paxos_transfer_primary($primary)");
+$cluster->is_everywhere('SHOW max_connections', 150, "standbys raise max_connections to the primary's by themselves");
+
+done_testing();
