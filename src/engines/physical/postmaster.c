@@ -203,6 +203,10 @@ static bool raise_resources(bool is_dry_run)
 
 	if (!is_intact)
 		return false;
+	if (file->wal_level < WAL_LEVEL_REPLICA && !is_dry_run)
+		ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot begin physical mode on a server that has last run with \"wal_level\" set to \"minimal\""),
+						errhint("Start it once with paxoskv.physical off, and \"wal_level\" set to \"replica\".")));
 	n += raise_to("max_connections", MaxConnections, file->MaxConnections, is_dry_run);
 	n += raise_to("max_worker_processes", max_worker_processes, file->max_worker_processes, is_dry_run);
 	n += raise_to("max_wal_senders", max_wal_senders, Max(file->max_wal_senders, SENDERS_AND_SLOTS_MIN), is_dry_run);

@@ -250,12 +250,13 @@ static bool is_source_ready(const struct control *control)
 			tunnel_query(control, "CHECKPOINT", &values));
 }
 
+/* A dry run shows whether the WAL of both servers goes back far enough.  It has done that when it lists the files, and would then fetch them all. */
 static bool run_pg_rewind(const struct control *control, bool is_dry_run)
 {
 	List *words = list_make4("pg_rewind", "--no-ensure-shutdown", "--target-pgdata=" STAGE,
 							 "--source-server=" TUNNEL_CONNINFO);
 
-	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words);
+	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words, is_dry_run ? "pg_ls_dir" : NULL);
 }
 
 /* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
@@ -292,7 +293,7 @@ static RejoinPhase discard_data(void)
 	remove_data();
 	remove_stage();
 	if (!tunnel_run(NULL, list_make5("initdb", "--no-locale", "--auth=reject", "--pgdata=" STAGE,
-									 psprintf("--waldir=%s/" WAL_STAGE, DataDir))))
+									 psprintf("--waldir=%s/" WAL_STAGE, DataDir)), NULL))
 		ereport(FATAL, (errmsg("paxoskv could not create an empty database in place of the half-rewound one")));
 	node_file->is_disowned = true;
 	ereport(LOG, (errmsg("paxoskv has discarded the data directory, because its rewind was interrupted"),
@@ -358,7 +359,7 @@ bool rejoin_stage_clone(const struct control *control)
 		return false;
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));
-	is_staged = tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums")));
+	is_staged = tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums")), NULL);
 	if (!is_staged)
 		remove_stage();
 	return is_staged;

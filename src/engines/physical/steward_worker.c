@@ -53,7 +53,7 @@ typedef struct StewardWorker
 	struct wal_stock stock;
 	uint64 reminded_ms;
 	uint64 stopping_ms; /* since when the server has been shutting down, or 0 */
-	bool has_explained; /* why this node cannot follow */
+	const char *explained; /* the last obstacle that was logged */
 
 	pid_t clone_job; /* positive while one is running */
 	enum job_state clone;
@@ -363,25 +363,32 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 	primary_publish_view(&view);
 }
 
-/* These are the two cases in which a node waits for a person (U20). */
-static void explain_wait(StewardWorker *worker)
+/* Returns why a fenced node cannot go on without a person or another node, or NULL. */
+static const char *find_obstacle(const StewardWorker *worker)
 {
 	const struct control *control = worker->facts.control;
 	const struct wal_stock *stock = &worker->steward.stock;
-	bool is_unseeded = control->system_id == 0 && worker->facts.has_quorum &&
-					   worker->facts.now_ms > worker->steward.entered_ms + worker->facts.timeout_ms;
-	const char *sentence;
 
-	if (worker->has_explained || worker->steward.state != STEWARD_FENCED ||
-		!(is_unseeded || (steward_is_foreign(stock, control) && !stock->is_replaceable)))
+	if (control->system_id == 0 && worker->facts.has_quorum && worker->facts.now_ms > worker->steward.entered_ms + worker->facts.timeout_ms)
+		return "The cluster waits until all voters but one have the file \"" REPLACE_SIGNAL_FILE
+			   "\" in their data directories. It then replaces their data with that of the one.";
+	if (steward_is_foreign(stock, control) && !stock->is_replaceable)
+		return "This node has data that is not the cluster's. To have that replaced, create the file \"" REPLACE_SIGNAL_FILE
+			   "\" in its data directory.";
+	if (control->primary_id == 0 && steward_has_lost_wal(&worker->steward, &worker->facts))
+		return "This node has lost WAL that it once had, so it cannot vote until it has cloned a primary.";
+	return NULL;
+}
+
+static void explain_wait(StewardWorker *worker)
+{
+	const char *obstacle = worker->steward.state == STEWARD_FENCED ? find_obstacle(worker) : NULL;
+
+	if (obstacle == NULL || obstacle == worker->explained)
 		return;
-	sentence = is_unseeded ? "The cluster waits until all voters but one have the file \"" REPLACE_SIGNAL_FILE
-							 "\" in their data directories. It then replaces their data with that of the one."
-						   : "This node has data that is not the cluster's. To have that replaced, create the file "
-							 "\"" REPLACE_SIGNAL_FILE "\" in its data directory.";
-	ereport(LOG, (errmsg("paxoskv does not replace a node's data without an order"), errdetail_internal("%s", sentence)));
-	physical_set_trouble(sentence);
-	worker->has_explained = true;
+	ereport(LOG, (errmsg("paxoskv cannot use this node's data yet"), errdetail_internal("%s", obstacle)));
+	physical_set_trouble(obstacle);
+	worker->explained = obstacle;
 }
 
 /* ---------------------------------------------------------------- main loop */

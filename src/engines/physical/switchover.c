@@ -4,7 +4,10 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "miscadmin.h"
+#include "tcop/pquery.h"
+#include "utils/snapmgr.h"
 
 #include "engines/physical/board.h"
 #include "engines/physical/switchover.h"
@@ -31,7 +34,7 @@ static const char *find_obstacle(const struct control *control, uint32 live, uin
 
 	if (place < 0)
 		return "It is not a member of the cluster.";
-	if (((control->voters.places & control->next_voters.places) >> place & 1) == 0)
+	if (((control->voters.places & control->next_voters.places) >> place & 1) == 0 || control->config.members[place].learner)
 		return "It is not a voting member.";
 	if ((live >> place & 1) == 0)
 		return "It is not reachable.";
@@ -159,7 +162,7 @@ static struct control *check_transfer(uint32 node_id)
 }
 
 /* Returns whether the outcome is known.  The primary's resignation names the request, so the log decides between it and a withdrawal. */
-static bool await_outcome(struct control **control, uint32 node_id)
+static bool await_resignation(struct control **control, uint32 node_id)
 {
 	uint64 deadline = clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout;
 	uint64 term = (*control)->term;
@@ -171,13 +174,32 @@ static bool await_outcome(struct control **control, uint32 node_id)
 			break;
 	if ((*control)->term == term && (*control)->transfer.successor == node_id && !submit(control, term, 0))
 		return false;
-	if ((*control)->term == term)
-		return (*control)->transfer.successor != node_id;
-	deadline = request_deadline();
+	return (*control)->term != term || (*control)->transfer.successor != node_id;
+}
+
+/* Returns whether the next primary serves.  The caller's own node should know it too, if it can. */
+static bool await_successor(struct control **control)
+{
+	uint64 deadline = request_deadline();
+
 	while (!(*control)->is_established || pg_atomic_read_u64(&primary_board->term) < (*control)->term)
 		if (!look_again(control, deadline))
 			break;
 	return (*control)->is_established;
+}
+
+/*
+ * U4: on a standby, the caller's snapshot would hold up replay, so that the election would have to cancel it.  A statement that reads no
+ * table has no use for that snapshot.
+ */
+static void release_snapshot(void)
+{
+	const PlannedStmt *plan = ActivePortal != NULL ? PortalGetPrimaryStmt(ActivePortal) : NULL;
+
+	if (!RecoveryInProgress() || IsTransactionBlock() || statement_nesting != 1 || plan == NULL || plan->relationOids != NIL)
+		return;
+	InvalidateCatalogSnapshot();
+	MyProc->xmin = InvalidTransactionId;
 }
 
 pg_noreturn static void report_failure(uint32 node_id, const struct control *control, bool is_unchanged)
@@ -205,11 +227,12 @@ uint64 switchover_request(uint32 node_id)
 	bool is_known;
 
 	term_unbind_session();
+	release_snapshot();
 	error_context_stack = &unknown_outcome;
 	HOLD_CANCEL_INTERRUPTS();
-	is_known = await_outcome(&control, node_id);
+	is_known = await_resignation(&control, node_id);
 	RESUME_CANCEL_INTERRUPTS();
-	if (!is_known)
+	if (!is_known || (control->term != former_term && !await_successor(&control)))
 		ereport(ERROR, (errmsg("timed out waiting for node %u to become the primary", node_id)));
 	error_context_stack = unknown_outcome.previous;
 	if (control->primary_id == node_id)

@@ -169,7 +169,7 @@ static bool read_startup_packet(int client)
 	return memmem(packet, length, "replication", sizeof("replication")) != NULL;
 }
 
-pg_noreturn static void serve(const struct control *control, int client)
+pg_noreturn static void serve(const struct control *control, int client, pid_t program, const char *enough)
 {
 	static char bytes[BUFFER_BYTES];
 	bool is_awaiting = false; /* the program has sent something, and has had no answer yet */
@@ -188,7 +188,10 @@ pg_noreturn static void serve(const struct control *control, int client)
 			_exit(0);
 		if (sockets[0].revents == 0)
 			continue;
-		if ((n = read(client, bytes, sizeof(bytes))) <= 0 || !link_send_bytes(&link, bytes, (size_t) n))
+		n = read(client, bytes, sizeof(bytes));
+		if (n > 0 && enough != NULL && memmem(bytes, (size_t) n, enough, strlen(enough)) != NULL)
+			(void) kill(program, SIGUSR1);
+		else if (n <= 0 || !link_send_bytes(&link, bytes, (size_t) n))
 			_exit(0);
 		is_awaiting = true;
 	}
@@ -207,7 +210,7 @@ static int open_socket(void)
 	return listener;
 }
 
-bool tunnel_run(const struct control *control, List *words)
+bool tunnel_run(const struct control *control, List *words, const char *enough)
 {
 	struct pollfd listener = {open_socket(), POLLIN, 0};
 	pid_t program = fork_child();
@@ -223,7 +226,7 @@ bool tunnel_run(const struct control *control, List *words)
 		pid_t tunnel = client >= 0 ? fork_child() : -1;
 
 		if (tunnel == 0)
-			serve(control, client);
+			serve(control, client, program, enough);
 		if (tunnel > 0)
 			tunnels = lappend_int(tunnels, tunnel);
 		if (client >= 0)
@@ -234,5 +237,5 @@ bool tunnel_run(const struct control *control, List *words)
 			(void) waitpid(lfirst_int(cell), NULL, 0);
 	(void) close(listener.fd);
 	(void) unlink(SOCKET_FILE);
-	return status == 0;
+	return status == 0 || (enough != NULL && WIFSIGNALED(status) && WTERMSIG(status) == SIGUSR1);
 }

@@ -254,8 +254,10 @@ static void take_physical_step(ConsensusWorker *consensus)
 		return;
 	if (view->primary_id != (uint32) paxoskv_node_id)
 	{
-		if (next.members[place].learner || !plan_is_good(view, &next.members[place]))
+		if (!plan_is_good(view, &next.members[place]))
 			return;
+		/* The primary may have been elected after it had become a WAL voter, but before the stop sign. */
+		next.members[place].learner = false;
 		next.first_leader = view->primary_id;
 		snprintf(next.reason, sizeof(next.reason), "node %u leads, as it is the primary", view->primary_id);
 	}

@@ -87,6 +87,7 @@ is($cluster->rejoins(3), 'clone', '... by a clone');
 
 # ---------------------------------------------------------------- replacing every node (U11)
 
+$cluster->configure($_, "max_slot_wal_keep_size = -1\n") for $cluster->ids;
 my @addresses = map { "$_=" . $cluster->new_server($_) } 4 .. 6;
 my $caller = $cluster->client(1);
 $caller->send("SELECT paxos_set_nodes('${\join ',', @addresses}')");
@@ -111,7 +112,7 @@ $cluster->forget_node($lost);
 	$caller = $cluster->client($cluster->primary);
 	$caller->send("SELECT paxos_replace_node($lost, '$address')");
 }
-ok($cluster->wait_for_log($lost, qr/does not replace a node's data without an order/), 'a new server keeps its data until the operator agrees');
+ok($cluster->wait_for_log($lost, qr/has data that is not the cluster's/), 'a new server keeps its data until the operator agrees');
 $cluster->permit_replacing($lost);
 is($caller->await($cluster->patience)->{state}, '00000', '... and then replaces a lost primary');
 has_everything('... with all data');

@@ -24,7 +24,7 @@ sub prepare
 		rename "$data/pg_wal", $wal and symlink $wal, "$data/pg_wal" or die $!;
 		make_path(location($cluster, $id));
 	}
-	$seed->append_conf('postgresql.auto.conf', "shared_preload_libraries = ''");
+	$seed->append_conf('postgresql.auto.conf', "shared_preload_libraries = ''\nwal_level = replica");
 	$seed->start;
 	$seed->safe_psql('postgres',
 		"CREATE TABLESPACE s LOCATION '${\location($cluster, 1)}'; CREATE TABLE big TABLESPACE s AS SELECT generate_series(1, 10000) AS n");

@@ -50,7 +50,9 @@ $cluster->survives_pgbench(
 $cluster->settle;
 my $blocker = $cluster->wire(1);
 ask($blocker, 'BEGIN; INSERT INTO t VALUES (0)');
-my $failure = $cluster->try(1, "SET paxoskv.commit_timeout = '500ms'; SELECT paxos_transfer_primary(2)");
+my $failure;
+$cluster->wait_for('node 2 to be ready',
+	sub { ($failure = $cluster->try(1, "SET paxoskv.commit_timeout = '500ms'; SELECT paxos_transfer_primary(2)"))->{err} !~ /cannot become/ });
 like($failure->{err}, qr/55000: node 2 did not become the primary\nDETAIL:  Process ${\$blocker->pid} on node 1/, 'an open transaction makes a transfer fail');
 is(ask($blocker, 'COMMIT'), 'COMMIT', '... and is not harmed');
 like($cluster->try(2, 'SELECT paxos_transfer_primary(7)')->{err}, qr/not a member/, 'a stranger cannot become the primary');
