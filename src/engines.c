@@ -30,8 +30,10 @@ void engines_choose(void)
 
 #include "engines/engines.h"
 
-const TableEngine *const *table_engines = (const TableEngine *const[]){&multiwriter_engine, &logical_engine, NULL};
-const EngineHooks *const *engine_hooks = (const EngineHooks *const[]){&multiwriter_hooks, &logical_hooks, NULL};
+const TableEngine *const *table_engines =
+	(const TableEngine *const[]){&multiwriter_engine, &logical_engine, NULL};
+const EngineHooks *const *engine_hooks =
+	(const EngineHooks *const[]){&multiwriter_hooks, &logical_hooks, NULL};
 const Replicator *replicator = &logical_replicator;
 
 /* Physical mode replicates the whole server, so it takes the place of the other engines. */

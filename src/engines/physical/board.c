@@ -13,7 +13,8 @@
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
-StaticAssertDecl(CONTROL_BYTES_MAX <= CONTROLLER_BYTES_MAX, "the consensus worker must have room for the state");
+StaticAssertDecl(CONTROL_BYTES_MAX <= CONTROLLER_BYTES_MAX,
+				 "the consensus worker must have room for the state");
 
 PhysicalBoard *physical_board = NULL;
 
@@ -171,11 +172,13 @@ static void fold_command(const struct entry_header *header, const struct operati
 
 	/* Skipping a command that other nodes understand would let the states differ. */
 	if (put->value_length > 2 * sizeof(bytes) ||
-		!control_command_decode(&command, bytes, (uint32) hex_decode(put->value, put->value_length, (char *) bytes)))
+		!control_command_decode(&command, bytes,
+								(uint32) hex_decode(put->value, put->value_length, (char *) bytes)))
 		ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("could not decode the control command in slot " UINT64_FORMAT, folded.slot),
 						errhint("Upgrade paxoskv on this node.")));
-	control_apply(&folded, (struct control_origin){header->node_id, header->session, header->number}, &command);
+	control_apply(&folded, (struct control_origin){header->node_id, header->session, header->number},
+				  &command);
 }
 
 void board_fold(uint64 slot, const struct paxos_entry *entry)
@@ -227,7 +230,8 @@ bool board_next_command(struct operation *operation)
 		proposed = (proposed + 1) % MAILBOXES;
 		if (!*(volatile bool *) &physical_board->is_posted[proposed] || !physical_is_posted(proposed))
 			continue;
-		text[hex_encode((char *) bytes, control_command_encode(&physical_board->commands[proposed], bytes), text)] = '\0';
+		text[hex_encode((char *) bytes, control_command_encode(&physical_board->commands[proposed], bytes),
+						text)] = '\0';
 		*operation = policy_operation(OPERATION_PUT, CONTROL_KEY, text);
 		return true;
 	}
@@ -275,7 +279,8 @@ bool board_permits(const struct paxos_config *next)
 	physical_board->wanted_voters = wanted;
 	physical_board->wanted_epoch = folded.config.epoch;
 	/* An announcement that is not folded yet may name voters that this configuration would drop. */
-	is_announcing = physical_board->is_posted[MAILBOX_STEWARD] && physical_board->commands[MAILBOX_STEWARD].kind == CONTROL_ANNOUNCE;
+	is_announcing = physical_board->is_posted[MAILBOX_STEWARD] &&
+					physical_board->commands[MAILBOX_STEWARD].kind == CONTROL_ANNOUNCE;
 	LWLockRelease(primary_board->lock);
 	return !is_announcing && !control_voters_are_changing(&folded) && folded.voters.places == wanted;
 }

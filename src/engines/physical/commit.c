@@ -68,14 +68,16 @@ static bool has_counted = false;
  */
 static void give_up_client(void)
 {
-	static const char error[] = "SFATAL\0VFATAL\0C40003\0"
-								"Mterminating connection because the commit was not replicated within paxoskv.commit_timeout\0"
-								"DThe transaction may or may not be committed.\0"
-								"HReconnect, and check whether the changes are there before repeating them.\0";
+	static const char error[] =
+		"SFATAL\0VFATAL\0C40003\0"
+		"Mterminating connection because the commit was not replicated within paxoskv.commit_timeout\0"
+		"DThe transaction may or may not be committed.\0"
+		"HReconnect, and check whether the changes are there before repeating them.\0";
 	uint32 event = MyProc->wait_event_info;
 
 	if (whereToSendOutput != DestRemote ||
-		(event != WAIT_EVENT_SYNC_REP && event >> 24 != PG_WAIT_LOCK >> 24 && event >> 24 != PG_WAIT_LWLOCK >> 24))
+		(event != WAIT_EVENT_SYNC_REP && event >> 24 != PG_WAIT_LOCK >> 24 &&
+		 event >> 24 != PG_WAIT_LWLOCK >> 24))
 		return;
 	replies_send_last(REPLY_ERROR, error, sizeof(error));
 	whereToSendOutput = DestNone;
@@ -84,7 +86,8 @@ static void give_up_client(void)
 
 static void set_synchronous_commit(const char *level)
 {
-	(void) set_config_option("synchronous_commit", level, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+	(void) set_config_option("synchronous_commit", level, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true,
+							 0, false);
 }
 
 static void raise_shield(void)
@@ -105,7 +108,8 @@ static void raise_shield(void)
 	QueryCancelPending = ProcDiePending = false;
 	shield.is_raised = true;
 	if (MyProcPort != NULL)
-		enable_timeout_every(shield.timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), paxoskv_commit_timeout),
+		enable_timeout_every(shield.timer,
+							 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), paxoskv_commit_timeout),
 							 TIMEOUT_RETRY_MS);
 }
 
@@ -215,7 +219,8 @@ void physical_check_commit(XactEvent event)
 		return;
 	(void) term_begin_write("commit");
 	if (paxoskv_transaction_id[0] != '\0')
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("paxoskv.transaction_id is not supported in physical mode"),
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("paxoskv.transaction_id is not supported in physical mode"),
 						errdetail("This transaction was rolled back."),
 						errhint("Insert the ID into a table of your own, in the same transaction.")));
 }

@@ -29,7 +29,7 @@ typedef struct NodeFile
 {
 	uint64 magic;
 	struct paxos_id cluster_id; /* to which the next three refer */
-	uint64 term; /* the last one whose WAL the node may have written or received, or 0 */
+	uint64 term;                /* the last one whose WAL the node may have written or received, or 0 */
 	volatile struct wal_position acknowledged;
 	struct wal_position excused;
 	bool cannot_rewind;

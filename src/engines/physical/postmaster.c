@@ -70,7 +70,8 @@ static void save_command_line(void)
 	size_t size = 0;
 
 	if (file == NULL)
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not open file \"%s\": %m", "/proc/self/cmdline")));
+		ereport(FATAL,
+				(errcode_for_file_access(), errmsg("could not open file \"%s\": %m", "/proc/self/cmdline")));
 	while (getdelim(&word, &size, '\0', file) >= 0)
 		words = lappend(words, pstrdup(words == NIL ? my_exec_path : word));
 	free(word);
@@ -204,12 +205,15 @@ static bool raise_resources(bool is_dry_run)
 	if (!is_intact)
 		return false;
 	if (file->wal_level < WAL_LEVEL_REPLICA && !is_dry_run)
-		ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("cannot begin physical mode on a server that has last run with \"wal_level\" set to \"minimal\""),
-						errhint("Start it once with paxoskv.physical off, and \"wal_level\" set to \"replica\".")));
+		ereport(FATAL,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot begin physical mode on a server that has last run with \"wal_level\" set to "
+						"\"minimal\""),
+				 errhint("Start it once with paxoskv.physical off, and \"wal_level\" set to \"replica\".")));
 	n += raise_to("max_connections", MaxConnections, file->MaxConnections, is_dry_run);
 	n += raise_to("max_worker_processes", max_worker_processes, file->max_worker_processes, is_dry_run);
-	n += raise_to("max_wal_senders", max_wal_senders, Max(file->max_wal_senders, SENDERS_AND_SLOTS_MIN), is_dry_run);
+	n += raise_to("max_wal_senders", max_wal_senders, Max(file->max_wal_senders, SENDERS_AND_SLOTS_MIN),
+				  is_dry_run);
 	n += raise_to("max_prepared_transactions", max_prepared_xacts, file->max_prepared_xacts, is_dry_run);
 	n += raise_to("max_locks_per_transaction", max_locks_per_xact, file->max_locks_per_xact, is_dry_run);
 	return n > 0;
@@ -227,7 +231,8 @@ static void override_settings(void)
 										  "recovery_target_time", "recovery_target_xid"};
 	static const char *const settings[][2] = {
 		/* An application name is too short to match this one.  The members' senders each get another value (senders.c). */
-		{"synchronous_standby_names", "ANY 1 (\"managed by paxoskv, which counts only the voting members of its cluster\")"},
+		{"synchronous_standby_names",
+		 "ANY 1 (\"managed by paxoskv, which counts only the voting members of its cluster\")"},
 		{"primary_conninfo", "managed by paxoskv"},
 		{"primary_slot_name", ""},
 		{"wal_receiver_create_temp_slot", "off"},

@@ -87,8 +87,8 @@ static bool await(Link *link)
 {
 	while (!is_fenced())
 	{
-		int events = WaitLatchOrSocket(MyLatch, link->awaited | WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, link->socket, -1,
-									   WAIT_EVENT_LIBPQWALRECEIVER_RECEIVE);
+		int events = WaitLatchOrSocket(MyLatch, link->awaited | WL_LATCH_SET | WL_EXIT_ON_PM_DEATH,
+									   link->socket, -1, WAIT_EVENT_LIBPQWALRECEIVER_RECEIVE);
 
 		ResetLatch(MyLatch);
 		if ((events & link->awaited) != 0)
@@ -99,7 +99,8 @@ static bool await(Link *link)
 
 static void pause_for(long ms)
 {
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, WAIT_EVENT_WAL_RECEIVER_WAIT_START);
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,
+					 WAIT_EVENT_WAL_RECEIVER_WAIT_START);
 	ResetLatch(MyLatch);
 	ProcessWalRcvInterrupts();
 }
@@ -136,12 +137,14 @@ static void report_failure(void)
 	board->verdict = connection.reply.verdict;
 	board->verdict_term = connection.control->term;
 	SpinLockRelease(&board->mutex);
-	physical_set_trouble(psprintf("This node could not stream WAL from node %u. %s", connection.control->primary_id,
-								  link->failure));
+	physical_set_trouble(psprintf("This node could not stream WAL from node %u. %s",
+								  connection.control->primary_id, link->failure));
 	if (connection.reply.verdict != VERDICT_NONE || log_limit_pass(&failures, clock_ms(), NULL))
-		ereport(LOG, (errcode(ERRCODE_CONNECTION_FAILURE),
-					  errmsg("paxoskv could not stream WAL from the primary, node %u", connection.control->primary_id),
-					  errdetail_internal("%s", link->failure), link->hint != NULL ? errhint("%s", link->hint) : 0));
+		ereport(
+			LOG,
+			(errcode(ERRCODE_CONNECTION_FAILURE),
+			 errmsg("paxoskv could not stream WAL from the primary, node %u", connection.control->primary_id),
+			 errdetail_internal("%s", link->failure), link->hint != NULL ? errhint("%s", link->hint) : 0));
 }
 
 /* Keeps trying until it has logged in, the primary has refused its WAL, or the steward has fenced it. */
@@ -217,7 +220,8 @@ static char *identify_system(WalReceiverConn *unused, TimeLineID *timeline)
 }
 
 /* A primary that was cloned has only its own history file, but that contains those of its ancestors. */
-static void read_history(WalReceiverConn *unused, TimeLineID timeline, char **name, char **content, int *length)
+static void read_history(WalReceiverConn *unused, TimeLineID timeline, char **name, char **content,
+						 int *length)
 {
 	char type;
 
@@ -235,7 +239,8 @@ static bool start_streaming(WalReceiverConn *unused, const WalRcvStreamOptions *
 {
 	char type;
 
-	connection.start = (struct wal_position){options->proto.physical.startpointTLI, GetXLogReplayRecPtr(NULL)};
+	connection.start =
+		(struct wal_position){options->proto.physical.startpointTLI, GetXLogReplayRecPtr(NULL)};
 	(void) run_command(psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(options->startpoint),
 								connection.start.timeline),
 					   0, &type);
@@ -380,7 +385,8 @@ static void detach(int code, Datum argument)
 }
 
 /* The workers of subscriptions use the same table.  A function that a later version calls in the receiver is missing here, and crashes it. */
-static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_PARAMETERS, const char *name, char **error)
+static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_PARAMETERS, const char *name,
+										   char **error)
 {
 	static WalReceiverFunctionsType functions = {.walrcv_get_conninfo = describe_connection,
 												 .walrcv_get_senderinfo = describe_sender,

@@ -32,8 +32,9 @@
 #define TABLESPACES "pg_tblspc"
 
 /* These move as a whole.  The other directories are emptied at each start, except for "global" and pg_wal. */
-static const char *const directories[] = {"base",    "pg_commit_ts", "pg_logical", "pg_multixact", "pg_replslot", "pg_serial",
-										  "pg_stat", "pg_subtrans",  TABLESPACES,  "pg_twophase",  "pg_xact"};
+static const char *const directories[] = {"base",        "pg_commit_ts", "pg_logical", "pg_multixact",
+										  "pg_replslot", "pg_serial",    "pg_stat",    "pg_subtrans",
+										  TABLESPACES,   "pg_twophase",  "pg_xact"};
 
 /* ---------------------------------------------------------------- files */
 
@@ -87,7 +88,8 @@ static void remove_tree(const char *path)
 static void move(const char *from, const char *to)
 {
 	if (exists(from) && rename(from, to) != 0)
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not rename file \"%s\" to \"%s\": %m", from, to)));
+		ereport(FATAL,
+				(errcode_for_file_access(), errmsg("could not rename file \"%s\" to \"%s\": %m", from, to)));
 }
 
 /* Moves all entries but one to another directory, or removes them if that is NULL. */
@@ -108,7 +110,8 @@ static void make_link(const char *target, const char *path)
 
 	(void) unlink(temporary);
 	if (symlink(target, temporary) != 0)
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not create symbolic link \"%s\": %m", path)));
+		ereport(FATAL,
+				(errcode_for_file_access(), errmsg("could not create symbolic link \"%s\": %m", path)));
 	move(temporary, path);
 }
 
@@ -120,7 +123,8 @@ static void make_directory(const char *path)
 
 static void sync_directories(void)
 {
-	static const char *const changed[] = {".", "global", XLOGDIR, TABLESPACES, NODE_DIRECTORY, STAGE, STAGE "/global"};
+	static const char *const changed[] = {".",   "global",       XLOGDIR, TABLESPACES, NODE_DIRECTORY,
+										  STAGE, STAGE "/global"};
 
 	for (size_t i = 0; i < lengthof(changed); i++)
 		if (exists(changed[i]))
@@ -256,7 +260,8 @@ static bool run_pg_rewind(const struct control *control, bool is_dry_run)
 	List *words = list_make4("pg_rewind", "--no-ensure-shutdown", "--target-pgdata=" STAGE,
 							 "--source-server=" TUNNEL_CONNINFO);
 
-	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words, is_dry_run ? "pg_ls_dir" : NULL);
+	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words,
+					  is_dry_run ? "pg_ls_dir" : NULL);
 }
 
 /* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
@@ -292,9 +297,12 @@ static RejoinPhase discard_data(void)
 	unstage_data();
 	remove_data();
 	remove_stage();
-	if (!tunnel_run(NULL, list_make5("initdb", "--no-locale", "--auth=reject", "--pgdata=" STAGE,
-									 psprintf("--waldir=%s/" WAL_STAGE, DataDir)), NULL))
-		ereport(FATAL, (errmsg("paxoskv could not create an empty database in place of the half-rewound one")));
+	if (!tunnel_run(NULL,
+					list_make5("initdb", "--no-locale", "--auth=reject", "--pgdata=" STAGE,
+							   psprintf("--waldir=%s/" WAL_STAGE, DataDir)),
+					NULL))
+		ereport(FATAL,
+				(errmsg("paxoskv could not create an empty database in place of the half-rewound one")));
 	node_file->is_disowned = true;
 	ereport(LOG, (errmsg("paxoskv has discarded the data directory, because its rewind was interrupted"),
 				  errdetail("The node will clone the primary.")));
@@ -331,7 +339,8 @@ static char *map_tablespace(char *row)
 			ereport(FATAL, (errcode(ERRCODE_OBJECT_IN_USE),
 							errmsg("paxoskv cannot clone the tablespace in \"%s\"", path),
 							errdetail("That directory has the files of another server."),
-							errhint("Remove them, or create the symbolic link \"%s/" TABLESPACES "/%u\" to an empty directory.",
+							errhint("Remove them, or create the symbolic link \"%s/" TABLESPACES
+									"/%u\" to an empty directory.",
 									DataDir, atooid(row))));
 	}
 	remove_tree(join(location, INNER_STAGE));
@@ -345,8 +354,8 @@ static char *map_tablespace(char *row)
 /* A page with a bad checksum on the primary is no reason to leave the cluster without a standby. */
 bool rejoin_stage_clone(const struct control *control)
 {
-	List *words = list_make5("pg_basebackup", "--dbname=" TUNNEL_CONNINFO, "--pgdata=" STAGE, "--checkpoint=fast",
-							 psprintf("--waldir=%s/" WAL_STAGE, DataDir));
+	List *words = list_make5("pg_basebackup", "--dbname=" TUNNEL_CONNINFO, "--pgdata=" STAGE,
+							 "--checkpoint=fast", psprintf("--waldir=%s/" WAL_STAGE, DataDir));
 	List *tablespaces;
 	ListCell *cell;
 	bool is_staged;
@@ -359,7 +368,8 @@ bool rejoin_stage_clone(const struct control *control)
 		return false;
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));
-	is_staged = tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums")), NULL);
+	is_staged =
+		tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums")), NULL);
 	if (!is_staged)
 		remove_stage();
 	return is_staged;

@@ -50,18 +50,21 @@ static char *store_text(const struct control *control, uint32 node_id)
 	char *text = palloc0(STORE_DIGITS + 1);
 
 	if (place >= 0)
-		(void) hex_encode((const char *) &control->config.members[place].store_id, sizeof(struct paxos_id), text);
+		(void) hex_encode((const char *) &control->config.members[place].store_id, sizeof(struct paxos_id),
+						  text);
 	return text;
 }
 
 /* ---------------------------------------------------------------- on the node that logs in */
 
-bool senders_dial(Link *link, const struct control *control, const struct wal_position *reach, bool is_replication)
+bool senders_dial(Link *link, const struct control *control, const struct wal_position *reach,
+				  bool is_replication)
 {
 	int primary = control_place(control, control->primary_id);
-	const char *request = psprintf(REQUEST_FORMAT("%s"), (unsigned long long) control->term,
-								   store_text(control, (uint32) paxoskv_node_id), reach != NULL ? reach->timeline : 0,
-								   (unsigned long long) (reach != NULL ? reach->lsn : 0));
+	const char *request =
+		psprintf(REQUEST_FORMAT("%s"), (unsigned long long) control->term,
+				 store_text(control, (uint32) paxoskv_node_id), reach != NULL ? reach->timeline : 0,
+				 (unsigned long long) (reach != NULL ? reach->lsn : 0));
 
 	return dial_peer(link, &control->config, control->primary_id,
 					 primary >= 0 ? control->nodes[primary].report.address : "", request, is_replication);
@@ -108,8 +111,9 @@ char senders_read_reply(Link *link, Reply *reply)
 
 pg_noreturn static void refuse(uint64 term)
 {
-	ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
-					errmsg("node %d is not serving as the primary of term " UINT64_FORMAT, paxoskv_node_id, term)));
+	ereport(FATAL,
+			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+			 errmsg("node %d is not serving as the primary of term " UINT64_FORMAT, paxoskv_node_id, term)));
 }
 
 /* The other node may have learned of the term before this one has ended its recovery. */
@@ -169,7 +173,8 @@ static bool try_take_entry(uint64 term, uint32 node_id)
 		return false;
 	on_shmem_exit(release_entry, PointerGetDatum(entry));
 	if (quorum > 0)
-		SetConfigOption("synchronous_standby_names", psprintf("ANY %d (*)", quorum), PGC_SIGHUP, PGC_S_OVERRIDE);
+		SetConfigOption("synchronous_standby_names", psprintf("ANY %d (*)", quorum), PGC_SIGHUP,
+						PGC_S_OVERRIDE);
 	return true;
 }
 
@@ -179,9 +184,10 @@ static void check_prefix(uint32 node_id, struct wal_position reach)
 	const char *code = SQLSTATE_DIVERGED;
 
 	if (!timelines_contain(reach))
-		ereport(FATAL, (errcode(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
-						errmsg("the WAL of node %u has diverged from the primary's", node_id),
-						errdetail("It ends at %X/%X on timeline %u.", LSN_FORMAT_ARGS(reach.lsn), reach.timeline)));
+		ereport(FATAL,
+				(errcode(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
+				 errmsg("the WAL of node %u has diverged from the primary's", node_id),
+				 errdetail("It ends at %X/%X on timeline %u.", LSN_FORMAT_ARGS(reach.lsn), reach.timeline)));
 }
 
 /* A node can read all files anyway.  The bootstrap superuser is often barred from logging in. */
@@ -216,7 +222,8 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 	StaticAssertStmt(STORE_DIGITS == 32, "the format has the length of a store ID");
 	if (sscanf(request, REQUEST_FORMAT("%32s"), &term, store, &reach.timeline, &lsn) != 4 ||
 		(reach.timeline != 0 && !am_walsender))
-		ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid request from node %u", node_id)));
+		ereport(FATAL,
+				(errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid request from node %u", node_id)));
 	reach.lsn = lsn;
 	while (RecoveryInProgress())
 		pause_or_refuse(term, deadline);

@@ -40,7 +40,8 @@ static bool is_subject_to_gate(void)
 
 static bool may_serve(void)
 {
-	return RecoveryInProgress() ? pg_atomic_read_u32(&physical_board->may_read) != 0 : primary_active_term() != 0;
+	return RecoveryInProgress() ? pg_atomic_read_u32(&physical_board->may_read) != 0
+								: primary_active_term() != 0;
 }
 
 /* The keys are durable in the log, whatever becomes of this node's WAL. */
@@ -79,11 +80,12 @@ static pg_noinline void await_term(const PlannedStmt *plan)
 							errmsg("terminating connection because this node is no longer the primary"),
 							errhint("Reconnect, and repeat the transaction.")));
 		if (request_time_left(deadline) == 0)
-			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-							errmsg("node %d cannot tell whether its data is the cluster's", paxoskv_node_id),
-							errdetail("It has not reached a primary or a majority within paxoskv.commit_timeout. "
-									  "Nothing was changed."),
-							errhint("Connect to another node, or see paxos_status() on this one.")));
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+					 errmsg("node %d cannot tell whether its data is the cluster's", paxoskv_node_id),
+					 errdetail("It has not reached a primary or a majority within paxoskv.commit_timeout. "
+							   "Nothing was changed."),
+					 errhint("Connect to another node, or see paxos_status() on this one.")));
 		term_sleep(POLL_MS);
 	}
 }
@@ -103,7 +105,8 @@ static void pass_gate(const PlannedStmt *plan)
 void physical_end_statement(bool may_have_written)
 {
 	if (IsUnderPostmaster && !PostmasterIsAliveInternal())
-		ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN), errmsg("terminating connection due to unexpected postmaster exit")));
+		ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
+						errmsg("terminating connection due to unexpected postmaster exit")));
 }
 
 /* A transfer waits for the transactions that are registered.  On a standby, PostgreSQL refuses the statement itself. */
@@ -143,8 +146,9 @@ void physical_run_utility(Utility *utility, RunStatement next, void *argument)
 	Node *statement = utility->statement->utilityStmt;
 	const CopyStmt *copy = IsA(statement, CopyStmt) ? (const CopyStmt *) statement : NULL;
 
-	if (IsA(statement, TransactionStmt) && (((TransactionStmt *) statement)->kind == TRANS_STMT_COMMIT_PREPARED ||
-											((TransactionStmt *) statement)->kind == TRANS_STMT_ROLLBACK_PREPARED))
+	if (IsA(statement, TransactionStmt) &&
+		(((TransactionStmt *) statement)->kind == TRANS_STMT_COMMIT_PREPARED ||
+		 ((TransactionStmt *) statement)->kind == TRANS_STMT_ROLLBACK_PREPARED))
 	{
 		physical_finish_prepared(next, argument);
 		return;
@@ -168,15 +172,17 @@ static const struct
 	const char *hint;
 	const char *names; /* each with a space on both sides */
 } refusals[] = {
-	{"The whole server is replicated already.",
-	 " paxos_replicate paxos_stop_replicating read_obstacles paxos_execute paxos_define paxos_dump_tables restore_ddl "},
+	{"The whole server is replicated already.", " paxos_replicate paxos_stop_replicating read_obstacles "
+												"paxos_execute paxos_define paxos_dump_tables restore_ddl "},
 	{"Back up and restore the whole server with PostgreSQL's own tools.",
-	 " paxos_backup paxos_archive_read paxos_archive_report paxos_restore_begin paxos_restore_write paxos_restore_finish "},
+	 " paxos_backup paxos_archive_read paxos_archive_report paxos_restore_begin paxos_restore_write "
+	 "paxos_restore_finish "},
 	{"Standbys are physical copies of the primary, and rejoin by themselves.",
 	 " paxos_verify paxos_resync paxos_recover paxos_adopt_log "},
 	{"The primary leads the log. Use paxos_transfer_primary() instead.", " paxos_transfer_leader "},
-	{NULL, " paxos_add_shard paxos_link_shards paxos_split paxos_move_range paxos_rebalance paxos_remove_shard "
-		   "paxos_reattach_shards shard_call paxos_set_write_quorum paxos_force_new_cluster "}};
+	{NULL,
+	 " paxos_add_shard paxos_link_shards paxos_split paxos_move_range paxos_rebalance paxos_remove_shard "
+	 "paxos_reattach_shards shard_call paxos_set_write_quorum paxos_force_new_cluster "}};
 
 static void check_function(Oid function)
 {
@@ -188,7 +194,8 @@ static void check_function(Oid function)
 	snprintf(word, sizeof(word), " %s ", name);
 	for (size_t i = 0; i < lengthof(refusals); i++)
 		if (strstr(refusals[i].names, word) != NULL && extension_has_function(function))
-			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("%s() is not supported in physical mode", name),
+			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+							errmsg("%s() is not supported in physical mode", name),
 							refusals[i].hint != NULL ? errhint("%s", refusals[i].hint) : 0));
 	pfree(name);
 }
@@ -200,6 +207,7 @@ void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, in
 	if (object >= FirstNormalObjectId)
 		check_function(object);
 	/* A fast-path call, as for a large object, is no statement. */
-	if (debug_query_string == NULL && statement_nesting == 0 && MyBackendType == B_BACKEND && is_subject_to_gate())
+	if (debug_query_string == NULL && statement_nesting == 0 && MyBackendType == B_BACKEND &&
+		is_subject_to_gate())
 		pass_gate(NULL);
 }

@@ -11,6 +11,7 @@
 extern void physical_executor_start(QueryDesc *query, int flags, RunStatement next, void *argument);
 extern void physical_run_utility(Utility *utility, RunStatement next, void *argument);
 extern void physical_end_statement(bool may_have_written);
-extern void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument);
+extern void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column,
+								   void *argument);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_STATEMENTS_H */

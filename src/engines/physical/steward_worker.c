@@ -52,7 +52,7 @@ typedef struct StewardWorker
 	struct steward_facts facts;
 	struct wal_stock stock;
 	uint64 reminded_ms;
-	uint64 stopping_ms; /* since when the server has been shutting down, or 0 */
+	uint64 stopping_ms;    /* since when the server has been shutting down, or 0 */
 	const char *explained; /* the last obstacle that was logged */
 
 	pid_t clone_job; /* positive while one is running */
@@ -80,15 +80,19 @@ static void take_stock(StewardWorker *worker)
 	LWLockRelease(ControlFileLock);
 	if (!is_intact)
 		ereport(FATAL, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("incorrect checksum in control file")));
-	*stock = (struct wal_stock){.system_id = node_file->is_disowned ? 0 : file->system_identifier,
-								.replayed = worker->facts.position,
-								.acknowledged = node_file->acknowledged,
-								.excused = node_file->excused,
-								.is_replaceable = node_file->is_disowned || access(REPLACE_SIGNAL_FILE, F_OK) == 0,
-								.cannot_rewind = node_file->cannot_rewind};
-	stock->needed = position_max(stock->replayed, (struct wal_position){file->minRecoveryPointTLI, file->minRecoveryPoint});
-	stock->needed = position_max(stock->needed, (struct wal_position){file->checkPointCopy.ThisTimeLineID, file->checkPoint});
-	stock->is_consistent = position_equals(stock->replayed, stock->needed) && file->backupStartPoint == InvalidXLogRecPtr;
+	*stock =
+		(struct wal_stock){.system_id = node_file->is_disowned ? 0 : file->system_identifier,
+						   .replayed = worker->facts.position,
+						   .acknowledged = node_file->acknowledged,
+						   .excused = node_file->excused,
+						   .is_replaceable = node_file->is_disowned || access(REPLACE_SIGNAL_FILE, F_OK) == 0,
+						   .cannot_rewind = node_file->cannot_rewind};
+	stock->needed = position_max(stock->replayed,
+								 (struct wal_position){file->minRecoveryPointTLI, file->minRecoveryPoint});
+	stock->needed = position_max(
+		stock->needed, (struct wal_position){file->checkPointCopy.ThisTimeLineID, file->checkPoint});
+	stock->is_consistent =
+		position_equals(stock->replayed, stock->needed) && file->backupStartPoint == InvalidXLogRecPtr;
 	/* U6: somebody has promoted this data while the extension was not loaded.  Its timeline would win the next election. */
 	if (node_file->term != 0 && stock->needed.timeline > node_file->term)
 		stock->system_id = 0;
@@ -161,18 +165,18 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 {
 	struct steward_facts *facts = &worker->facts;
 
-	*facts = (struct steward_facts){
-		.control = control,
-		.now_ms = boot_clock_ms(),
-		.node_id = (uint32) paxoskv_node_id,
-		.life = physical_board->life,
-		.timeout_ms = (uint32) paxoskv_primary_timeout,
-		.address = term_own_sql_address(),
-		.live = physical_live_places(control),
-		.is_unfit = pg_atomic_read_u32(&physical_board->is_disk_full) != 0 || storage_is_failing(),
-		.is_stopping = worker->stopping_ms != 0,
-		.is_in_recovery = RecoveryInProgress(),
-		.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
+	*facts = (struct steward_facts){.control = control,
+									.now_ms = boot_clock_ms(),
+									.node_id = (uint32) paxoskv_node_id,
+									.life = physical_board->life,
+									.timeout_ms = (uint32) paxoskv_primary_timeout,
+									.address = term_own_sql_address(),
+									.live = physical_live_places(control),
+									.is_unfit = pg_atomic_read_u32(&physical_board->is_disk_full) != 0 ||
+												storage_is_failing(),
+									.is_stopping = worker->stopping_ms != 0,
+									.is_in_recovery = RecoveryInProgress(),
+									.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	facts->has_quorum = paxos_shared->status.quorum;
 	LWLockRelease(paxos_shared->status_lock);
@@ -208,12 +212,14 @@ pg_noreturn static void restart(int signal_number, const char *reason)
 static void start_clone(StewardWorker *worker)
 {
 	const struct control *control = worker->facts.control;
-	const char *reason = steward_is_foreign(&worker->steward.stock, control) ? "This node does not have the cluster's data."
-						 : steward_has_lost_wal(&worker->steward, &worker->facts) ? "This node has lost WAL that it once had."
-						 : worker->facts.verdict == VERDICT_TOO_OLD ? "The primary no longer has the WAL that this node needs."
-																	: "This node's data cannot be rewound.";
+	const char *reason =
+		steward_is_foreign(&worker->steward.stock, control) ? "This node does not have the cluster's data."
+		: steward_has_lost_wal(&worker->steward, &worker->facts) ? "This node has lost WAL that it once had."
+		: worker->facts.verdict == VERDICT_TOO_OLD ? "The primary no longer has the WAL that this node needs."
+												   : "This node's data cannot be rewound.";
 
-	ereport(LOG, (errmsg("paxoskv is cloning the primary, node %u", control->primary_id), errdetail_internal("%s", reason)));
+	ereport(LOG, (errmsg("paxoskv is cloning the primary, node %u", control->primary_id),
+				  errdetail_internal("%s", reason)));
 	physical_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
 	worker->clone_job = tunnel_start_job(rejoin_stage_clone, control);
 	worker->clone = worker->clone_job > 0 ? JOB_PENDING : JOB_FAILED;
@@ -242,11 +248,11 @@ static void end_term(const StewardWorker *worker)
 	if (pg_atomic_exchange_u32(&primary_board->is_retiring, 1) != 0)
 		return;
 	ereport(LOG, (errmsg("paxoskv is ending this node's term as primary: %s",
-						 worker->steward.transfer_slot != 0          ? "a transfer was requested"
+						 worker->steward.transfer_slot != 0         ? "a transfer was requested"
 						 : worker->steward.state == STEWARD_DEPOSED ? "another node has taken over"
 						 : worker->facts.is_stopping                ? "the server is shutting down"
 						 : worker->facts.is_unfit                   ? "its disk is full or failing"
-																	: "its standbys do not receive its WAL")));
+												  : "its standbys do not receive its WAL")));
 	primary_end_term();
 	drain_end();
 }
@@ -285,7 +291,8 @@ static void act(StewardWorker *worker, enum steward_action action)
 {
 	const struct steward_facts *facts = &worker->facts;
 
-	if ((action == ACTION_FOLLOW || action == ACTION_PROMOTE || action == ACTION_CLONE) && node_file->term != worker->steward.term)
+	if ((action == ACTION_FOLLOW || action == ACTION_PROMOTE || action == ACTION_CLONE) &&
+		node_file->term != worker->steward.term)
 	{
 		node_file->term = worker->steward.term;
 		node_file_sync();
@@ -346,7 +353,8 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 	const struct control *control = worker->facts.control;
 	bool has_joined = steward_has_joined_term(&worker->steward, &worker->facts);
 	int primary = control_place(control, control->primary_id);
-	TermView view = {.term = control->term, .primary_id = control->primary_id, .timeout_ms = control->renewal.timeout_ms};
+	TermView view = {
+		.term = control->term, .primary_id = control->primary_id, .timeout_ms = control->renewal.timeout_ms};
 
 	if (primary < 0 || !(has_joined || (worker->steward.state == STEWARD_DEPOSED && control->is_established)))
 		return;
@@ -356,7 +364,8 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 	else if (has_joined && pg_atomic_read_u64(&primary_board->active_term) == 0)
 		(void) term_activate(control->term);
 	strlcpy(view.address, control->nodes[primary].report.address, sizeof(view.address));
-	if (pg_atomic_read_u64(&primary_board->term) == view.term && strcmp(primary_read_view().address, view.address) == 0)
+	if (pg_atomic_read_u64(&primary_board->term) == view.term &&
+		strcmp(primary_read_view().address, view.address) == 0)
 		return;
 	if (!has_joined)
 		tickets_note_gap();
@@ -369,12 +378,13 @@ static const char *find_obstacle(const StewardWorker *worker)
 	const struct control *control = worker->facts.control;
 	const struct wal_stock *stock = &worker->steward.stock;
 
-	if (control->system_id == 0 && worker->facts.has_quorum && worker->facts.now_ms > worker->steward.entered_ms + worker->facts.timeout_ms)
+	if (control->system_id == 0 && worker->facts.has_quorum &&
+		worker->facts.now_ms > worker->steward.entered_ms + worker->facts.timeout_ms)
 		return "The cluster waits until all voters but one have the file \"" REPLACE_SIGNAL_FILE
 			   "\" in their data directories. It then replaces their data with that of the one.";
 	if (steward_is_foreign(stock, control) && !stock->is_replaceable)
-		return "This node has data that is not the cluster's. To have that replaced, create the file \"" REPLACE_SIGNAL_FILE
-			   "\" in its data directory.";
+		return "This node has data that is not the cluster's. To have that replaced, create the file "
+			   "\"" REPLACE_SIGNAL_FILE "\" in its data directory.";
 	if (control->primary_id == 0 && steward_has_lost_wal(&worker->steward, &worker->facts))
 		return "This node has lost WAL that it once had, so it cannot vote until it has cloned a primary.";
 	return NULL;
@@ -416,7 +426,8 @@ static bool may_exit(StewardWorker *worker)
 		(void) kill(PostmasterPid, SIGQUIT);
 	if (!ShutdownRequestPending || term_is_ours() || primary_has_writers())
 		return false;
-	return state != STEWARD_RESIGNED || now_ms > worker->steward.entered_ms + term_lease_ms(worker->facts.timeout_ms) / 2;
+	return state != STEWARD_RESIGNED ||
+		   now_ms > worker->steward.entered_ms + term_lease_ms(worker->facts.timeout_ms) / 2;
 }
 
 /* Returns whether the state has changed. */

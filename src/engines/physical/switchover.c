@@ -34,7 +34,8 @@ static const char *find_obstacle(const struct control *control, uint32 live, uin
 
 	if (place < 0)
 		return "It is not a member of the cluster.";
-	if (((control->voters.places & control->next_voters.places) >> place & 1) == 0 || control->config.members[place].learner)
+	if (((control->voters.places & control->next_voters.places) >> place & 1) == 0 ||
+		control->config.members[place].learner)
 		return "It is not a voting member.";
 	if ((live >> place & 1) == 0)
 		return "It is not reachable.";
@@ -42,7 +43,8 @@ static const char *find_obstacle(const struct control *control, uint32 live, uin
 		return NULL;
 	if (succession_is_unwanted(node_id))
 		return "It is leaving the cluster or becoming a replica.";
-	return control_has_flag(control, place, REPORT_IS_READY) ? NULL : "It has not caught up with the primary.";
+	return control_has_flag(control, place, REPORT_IS_READY) ? NULL
+															 : "It has not caught up with the primary.";
 }
 
 static bool outranks(uint32 node_id, uint32 other_id)
@@ -95,8 +97,8 @@ enum job_state switchover_drain(const struct steward_facts *facts)
 
 	if (held_ms != 0 && drain_back_off(limit_ms))
 		held_ms = 0;
-	else if (held_ms == 0 &&
-			 drain_await_transactions(find_obstacle(control, facts->live, control->transfer.successor) == NULL))
+	else if (held_ms == 0 && drain_await_transactions(
+								 find_obstacle(control, facts->live, control->transfer.successor) == NULL))
 		held_ms = facts->now_ms;
 	pg_atomic_write_u32(&physical_board->blocker, drain_blocker());
 	if (held_ms != 0 && !drain_has_work(limit_ms))
@@ -124,7 +126,8 @@ static bool look_again(struct control **control, uint64 deadline)
 /* Returns whether the command has been folded in time. */
 static bool submit(struct control **control, uint64 term, uint32 successor)
 {
-	struct control_command command = {CONTROL_TRANSFER, .report.term = term, .transfer = {successor, CAUSE_REQUEST}};
+	struct control_command command = {CONTROL_TRANSFER, .report.term = term,
+									  .transfer = {successor, CAUSE_REQUEST}};
 	uint64 deadline = request_deadline();
 
 	while (!physical_post(MAILBOX_TRANSFER, &command))
@@ -145,8 +148,9 @@ static struct control *check_transfer(uint32 node_id)
 	const char *obstacle;
 
 	if (term_of_transaction() != 0 || TransactionIdIsValid(GetTopTransactionIdIfAny()))
-		ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-						errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
 	do
 		obstacle = !control->is_established ? "The cluster has no primary at the moment."
 				   : control->transfer.successor != 0 && control->transfer.successor != node_id
@@ -196,7 +200,8 @@ static void release_snapshot(void)
 {
 	const PlannedStmt *plan = ActivePortal != NULL ? PortalGetPrimaryStmt(ActivePortal) : NULL;
 
-	if (!RecoveryInProgress() || IsTransactionBlock() || statement_nesting != 1 || plan == NULL || plan->relationOids != NIL)
+	if (!RecoveryInProgress() || IsTransactionBlock() || statement_nesting != 1 || plan == NULL ||
+		plan->relationOids != NIL)
 		return;
 	InvalidateCatalogSnapshot();
 	MyProc->xmin = InvalidTransactionId;
@@ -208,11 +213,14 @@ pg_noreturn static void report_failure(uint32 node_id, const struct control *con
 	uint32 blocker = term_is_ours() ? pg_atomic_read_u32(&physical_board->blocker) : 0;
 
 	if (obstacle == NULL && blocker != 0)
-		obstacle = psprintf("Process %u on node %d did not finish its transaction in time.", blocker, paxoskv_node_id);
-	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("node %u did not become the primary", node_id),
-					is_unchanged ? errdetail("%s The primary and its sessions are unchanged.",
-											 obstacle != NULL ? obstacle : "Open transactions did not finish in time.")
-								 : errdetail("Node %u has taken over instead.", control->primary_id),
+		obstacle = psprintf("Process %u on node %d did not finish its transaction in time.", blocker,
+							paxoskv_node_id);
+	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					errmsg("node %u did not become the primary", node_id),
+					is_unchanged
+						? errdetail("%s The primary and its sessions are unchanged.",
+									obstacle != NULL ? obstacle : "Open transactions did not finish in time.")
+						: errdetail("Node %u has taken over instead.", control->primary_id),
 					errhint("Look for long transactions in pg_stat_activity on the primary, or increase "
 							"paxoskv.commit_timeout in this session.")));
 }
@@ -221,7 +229,8 @@ uint64 switchover_request(uint32 node_id)
 {
 	ErrorContextCallback unknown_outcome = {
 		error_context_stack, client_mark_transfer_unknown,
-		psprintf("The transfer could not be withdrawn for certain, so node %u may still become the primary.", node_id)};
+		psprintf("The transfer could not be withdrawn for certain, so node %u may still become the primary.",
+				 node_id)};
 	struct control *control = check_transfer(node_id);
 	uint64 former_term = control->term;
 	bool is_known;

@@ -96,7 +96,8 @@ pg_noreturn static void execute(List *words)
 	for (char **variable = environ; *variable != NULL; variable++)
 		if (strncmp(*variable, "PG", 2) != 0)
 			variables = lappend(variables, *variable);
-	arguments[0] = psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, arguments[0]);
+	arguments[0] =
+		psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, arguments[0]);
 	(void) execve(arguments[0], arguments, tunnel_make_arguments(variables));
 	ereport(FATAL, (errcode_for_file_access(), errmsg("could not execute \"%s\": %m", arguments[0])));
 }
@@ -112,9 +113,10 @@ static bool await(Link *link)
 
 static bool report_failure(const struct control *control, const Link *link)
 {
-	ereport(LOG, (errcode(ERRCODE_CONNECTION_FAILURE),
-				  errmsg("paxoskv could not copy from the primary, node %u", control->primary_id),
-				  errdetail_internal("%s", link->failure), link->hint != NULL ? errhint("%s", link->hint) : 0));
+	ereport(LOG,
+			(errcode(ERRCODE_CONNECTION_FAILURE),
+			 errmsg("paxoskv could not copy from the primary, node %u", control->primary_id),
+			 errdetail_internal("%s", link->failure), link->hint != NULL ? errhint("%s", link->hint) : 0));
 	return false;
 }
 
@@ -206,7 +208,8 @@ static int open_socket(void)
 	(void) unlink(SOCKET_FILE);
 	if (listener < 0 || bind(listener, (struct sockaddr *) &address, sizeof(address)) != 0 ||
 		chmod(SOCKET_FILE, S_IRUSR | S_IWUSR) != 0 || listen(listener, SOMAXCONN) != 0)
-		ereport(FATAL, (errcode_for_socket_access(), errmsg("could not create socket \"%s\": %m", SOCKET_FILE)));
+		ereport(FATAL,
+				(errcode_for_socket_access(), errmsg("could not create socket \"%s\": %m", SOCKET_FILE)));
 	return listener;
 }
 

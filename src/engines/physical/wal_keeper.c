@@ -65,7 +65,8 @@ static void acquire_slot(void)
 /* Staying below max_slot_wal_keep_size saves the slot from invalidation, which would give up the WAL of all members at once. */
 static uint64 retention_limit(uint64 retained)
 {
-	uint64 limit = max_slot_wal_keep_size_mb >= 0 ? (uint64) max_slot_wal_keep_size_mb * 1024 * 1024 / 4 * 3 : PG_UINT64_MAX;
+	uint64 limit = max_slot_wal_keep_size_mb >= 0 ? (uint64) max_slot_wal_keep_size_mb * 1024 * 1024 / 4 * 3
+												  : PG_UINT64_MAX;
 	struct statvfs disk;
 
 	if (statvfs(XLOGDIR, &disk) == 0)
@@ -84,9 +85,11 @@ static void advance_slot(WalKeeper *keeper, XLogRecPtr own_redo)
 	if (end > wanted && end - wanted > limit)
 	{
 		if (end - limit <= own_redo && log_limit_pass(&keeper->give_ups, clock_ms(), NULL))
-			ereport(LOG, (errmsg("paxoskv is giving up WAL that another node still needs"),
-						  errdetail("It would exceed \"max_slot_wal_keep_size\", or a third of the free disk space. "
-									"That node will clone the primary.")));
+			ereport(
+				LOG,
+				(errmsg("paxoskv is giving up WAL that another node still needs"),
+				 errdetail("It would exceed \"max_slot_wal_keep_size\", or a third of the free disk space. "
+						   "That node will clone the primary.")));
 		wanted = end - limit;
 	}
 	if (wanted == kept)
@@ -124,7 +127,8 @@ static bool prepare_log_segments(WalKeeper *keeper)
 	if (log_bytes == keeper->prepared_at_log_bytes)
 		return false;
 	paxoskv_settings_log_directory(directory);
-	if (plog_prepare_piece(directory, file_ops_posix(), &options, &keeper->preparation, &has_more, &error) != PLOG_OK &&
+	if (plog_prepare_piece(directory, file_ops_posix(), &options, &keeper->preparation, &has_more, &error) !=
+			PLOG_OK &&
 		log_limit_pass(&keeper->preparation_errors, clock_ms(), NULL))
 		ereport(LOG, (errmsg("paxoskv could not preallocate log segments: %s", error.message)));
 	if (!has_more)
@@ -153,7 +157,8 @@ static long take_turn(void *state, bool has_new_settings)
 	}
 	if (GetRecoveryPauseState() != RECOVERY_NOT_PAUSED && postmaster_lacks_resources())
 	{
-		ereport(LOG, (errmsg("paxoskv is restarting the server to raise its settings to those of the primary")));
+		ereport(LOG,
+				(errmsg("paxoskv is restarting the server to raise its settings to those of the primary")));
 		postmaster_restart(SIGINT);
 	}
 	if (clock_ms() >= keeper->synced_ms + NOTE_SYNC_MS)

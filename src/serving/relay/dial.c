@@ -397,7 +397,8 @@ bool dial_primary(Link *link, const TermView *view, const Claim *claim)
 bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
 			   const char *request, bool is_replication)
 {
-	const Claim claim = {.role = "", .password_hash = "", .authn_id = "", .request = request, .config = config};
+	const Claim claim = {
+		.role = "", .password_hash = "", .authn_id = "", .request = request, .config = config};
 	TermView view = {.primary_id = node_id};
 	Dial dial = {.link = link,
 				 .view = &view,

@@ -117,7 +117,8 @@ static bool may_connect(Oid role)
 	/* U21: a standby may not have replayed CREATE DATABASE yet. */
 	if (!OidIsValid(database))
 		return !paxoskv_physical;
-	if (!is_inline || (!OidIsValid(MyDatabaseId) && !paxoskv_physical && database != paxos_shared->database_oid))
+	if (!is_inline ||
+		(!OidIsValid(MyDatabaseId) && !paxoskv_physical && database != paxos_shared->database_oid))
 		return true;
 	result = compat_database_aclcheck(database, role, ACL_CONNECT);
 	forget_early_memberships();

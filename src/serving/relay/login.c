@@ -198,8 +198,8 @@ static void route(void)
 
 static bool is_routable(const Port *port)
 {
-	return !am_walsender &&
-		   (paxoskv_physical || (strcmp(port->database_name, paxoskv_database) == 0 && !RecoveryInProgress()));
+	return !am_walsender && (paxoskv_physical ||
+							 (strcmp(port->database_name, paxoskv_database) == 0 && !RecoveryInProgress()));
 }
 
 void relay_client_authenticated(Port *port)

@@ -132,7 +132,8 @@ bool remote_admit(Port *port)
 		return false;
 	}
 	if (am_walsender)
-		ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("cannot relay a replication connection")));
+		ereport(FATAL,
+				(errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("cannot relay a replication connection")));
 	if (claim->term == PROBE_TERM)
 	{
 		prober_admit(port);

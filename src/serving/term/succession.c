@@ -447,6 +447,6 @@ Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
 	if (PG_ARGISNULL(0))
 		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 						errmsg("parameter \"%s\" must not be null", "node_id")));
-	PG_RETURN_INT64((int64) (paxoskv_physical ? replicator->transfer
-											  : succession_transfer)((uint32) PG_GETARG_INT32(0)));
+	PG_RETURN_INT64(
+		(int64) (paxoskv_physical ? replicator->transfer : succession_transfer)((uint32) PG_GETARG_INT32(0)));
 }

@@ -104,14 +104,16 @@ void term_leave(void)
 
 bool term_lasts(uint64 term)
 {
-	return (paxoskv_physical ? pg_atomic_read_u64(&primary_board->claimed_term) : primary_active_term()) == term;
+	return (paxoskv_physical ? pg_atomic_read_u64(&primary_board->claimed_term) : primary_active_term()) ==
+		   term;
 }
 
 static pg_noinline bool await_lease(void)
 {
 	uint64 deadline = request_deadline();
 
-	while (primary_active_term() != session_term && term_lasts(session_term) && request_time_left(deadline) > 0)
+	while (primary_active_term() != session_term && term_lasts(session_term) &&
+		   request_time_left(deadline) > 0)
 		term_sleep(POLL_MS);
 	return primary_active_term() == session_term;
 }

@@ -141,7 +141,8 @@ static uint64 replay_lag(void)
 
 	/* A standby's tables show how far its WAL has carried the log. */
 	if (controller != NULL && RecoveryInProgress() && read_applied_state(&state))
-		progress = (EngineProgress){.received_slot = pg_atomic_read_u64(&paxos_shared->chosen_slot), .replayed_slot = state.applied_slot};
+		progress = (EngineProgress){.received_slot = pg_atomic_read_u64(&paxos_shared->chosen_slot),
+									.replayed_slot = state.applied_slot};
 	if (pg_atomic_read_u64(&primary_board->active_term) != 0 ||
 		progress.received_slot <= progress.replayed_slot)
 		return 0;

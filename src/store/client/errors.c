@@ -77,14 +77,15 @@ void client_require_database(void)
 void client_require_primary(void)
 {
 	if (RecoveryInProgress())
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("cannot perform this operation on a standby"),
-						paxoskv_physical
-							? errdetail("This session is not relayed to the primary.")
-							: errdetail("The paxoskv workers are dormant until the standby is promoted."),
-						paxoskv_physical
-							? errhint("Connect to the primary or as a relayed role, or read with consistency 'local'.")
-							: errhint("Connect to a node of the cluster, or read with consistency 'local'.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("cannot perform this operation on a standby"),
+			 paxoskv_physical ? errdetail("This session is not relayed to the primary.")
+							  : errdetail("The paxoskv workers are dormant until the standby is promoted."),
+			 paxoskv_physical
+				 ? errhint("Connect to the primary or as a relayed role, or read with consistency 'local'.")
+				 : errhint("Connect to a node of the cluster, or read with consistency 'local'.")));
 }
 
 void client_require_workers(void)

@@ -17,7 +17,8 @@ bool client_preloaded(void)
 static void describe_missing_worker(NodeStatus *status)
 {
 	bool no_consensus = pg_atomic_read_u32(&paxos_shared->consensus_procno) == (uint32) NO_PROC;
-	bool no_apply = pg_atomic_read_u32(&paxos_shared->apply_procno) == (uint32) NO_PROC && !RecoveryInProgress();
+	bool no_apply =
+		pg_atomic_read_u32(&paxos_shared->apply_procno) == (uint32) NO_PROC && !RecoveryInProgress();
 
 	if (!no_consensus && !no_apply)
 		return;

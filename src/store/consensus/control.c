@@ -290,7 +290,8 @@ void control_stream_open(void *context, enum transport_stream which, uint32 node
 
 bool control_stream_bytes(void *context, enum transport_stream which, const uint8 *bytes, uint32 length)
 {
-	static const char refusal[] = "the cluster runs in physical mode, but paxoskv.physical is off on this node";
+	static const char refusal[] =
+		"the cluster runs in physical mode, but paxoskv.physical is off on this node";
 	ConsensusWorker *consensus = context;
 	const Copy *base = &consensus->control->base;
 	uint8 chunk[SNAPSHOT_CHUNK_HEADER_BYTES + sizeof(refusal) - 1];

@@ -31,7 +31,8 @@ static bool has_readers(const ConsensusWorker *consensus)
 void lease_holder_step(ConsensusWorker *consensus)
 {
 	/* U28: in physical mode only the primary has current keys, and it leads the log. */
-	bool is_wanted = paxoskv_read_lease != 0 && !paxoskv_physical && !ending_is_asked() && has_readers(consensus);
+	bool is_wanted =
+		paxoskv_read_lease != 0 && !paxoskv_physical && !ending_is_asked() && has_readers(consensus);
 
 	if (consensus->core == NULL || (!is_wanted && length_ms == 0))
 		return;

@@ -101,6 +101,7 @@ char *primary_read_replay_error(void)
 
 bool primary_is_in_use(void)
 {
-	return controller == NULL && (pg_atomic_read_u64(&primary_board->term) != 0 ||
-								  pg_atomic_read_u32(&primary_board->is_wanted) != 0 || primary_has_backlog());
+	return controller == NULL &&
+		   (pg_atomic_read_u64(&primary_board->term) != 0 ||
+			pg_atomic_read_u32(&primary_board->is_wanted) != 0 || primary_has_backlog());
 }

@@ -98,7 +98,7 @@ typedef struct TicketBox
 	slock_t mutex;
 	uint64 term;
 	uint64 ticket;
-	uint64 slot; /* of the last commit that was counted */
+	uint64 slot;       /* of the last commit that was counted */
 	TransactionId xid; /* U22: if valid, the last commit counts only if this transaction has committed */
 	struct ticket_record record;
 } TicketBox;

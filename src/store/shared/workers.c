@@ -92,7 +92,8 @@ static const WorkerType worker_types[] = {
 				 .wait_event = "PaxoskvPrimary"},
 	[WAL_KEEPER] = {"paxoskv WAL keeper", "paxoskv_wal_keeper_main", IF_PHYSICAL, .connects_itself = true,
 					.wait_event = "PaxoskvStorage"},
-	[ROLE_KEEPER] = {"paxoskv role keeper", "paxoskv_role_keeper_main", FOR_ONE_JOB, .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
+	[ROLE_KEEPER] = {"paxoskv role keeper", "paxoskv_role_keeper_main", FOR_ONE_JOB,
+					 .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
