@@ -19,6 +19,7 @@
 #include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "storage/proc.h"
 
 #include "pg_compat.h"
 #include "engines/physical/senders.h"
@@ -66,7 +67,7 @@ pid_t tunnel_start_job(bool (*job)(const struct control *control), const struct 
 		return child;
 	on_exit_reset();
 	PG_exception_stack = NULL;
-	emit_log_hook = NULL;
+	MyProc = NULL;
 	for (int number = 1; number < NSIG; number++)
 		(void) signal(number, number == SIGPIPE ? SIG_IGN : SIG_DFL);
 	(void) sigemptyset(&none);

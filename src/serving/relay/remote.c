@@ -132,8 +132,7 @@ bool remote_admit(Port *port)
 		return false;
 	}
 	if (am_walsender)
-		ereport(FATAL,
-				(errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("cannot relay a replication connection")));
+		elog(FATAL, "cannot relay a replication connection");
 	if (claim->term == PROBE_TERM)
 	{
 		prober_admit(port);
