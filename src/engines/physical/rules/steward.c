@@ -511,8 +511,10 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 	if (steward_has_lost_wal(t->steward, t->facts))
 		return;
 	report->flags |= REPORT_VOTES;
+	/* U7: if all its records of the newest timeline lie after a hole, its promotion would name the wrong parent. */
 	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent &&
-		(report->flags & REPORT_IS_DAMAGED) == 0 && t->facts->has_log)
+		stock->newest_timeline <= stock->replayed.timeline && (report->flags & REPORT_IS_DAMAGED) == 0 &&
+		t->facts->has_log)
 		report->flags |= REPORT_IS_CANDIDATE;
 }
 
