@@ -392,7 +392,7 @@ static void maintain_lease(const struct turn *t, struct term_lease *lease)
 
 	if (!is_in(t->steward, IN_OFFICE & ~IN(RELEASING)) || has_term_changed(t) || !t->control->is_established)
 		term_lease_end(lease);
-	else if (renewal->timeout_ms <= t->steward->sent_timeout_ms && until_ms > lease->until_ms)
+	else if (renewal->sent_ms >= t->steward->shortened_ms && until_ms > lease->until_ms)
 	{
 		lease->term = t->control->term;
 		lease->timeout_ms = renewal->timeout_ms;
@@ -707,6 +707,8 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 	if (command->kind == CONTROL_REPORT)
 	{
 		term_begin_renewal(lease, facts->now_ms, facts->timeout_ms);
+		if (facts->timeout_ms < steward->sent_timeout_ms)
+			steward->shortened_ms = facts->now_ms;
 		steward->sent_timeout_ms = facts->timeout_ms;
 		steward->reported_ms = facts->now_ms;
 	}

@@ -148,6 +148,8 @@ struct steward
 
 	/* As the primary */
 	uint32_t sent_timeout_ms;
+	uint64_t
+		shortened_ms; /* the others may go by a shorter timeout than that of any renewal sent before this */
 	uint64_t generation; /* of the voters that it counts */
 	uint64_t barrier_lsn;
 	uint64_t sampled_slot; /* becomes durable when the quorum reaches sampled_lsn */
