@@ -200,9 +200,11 @@ static bool is_quorum(const struct control *control, uint32_t places)
 }
 
 /* Half of the voters have a node in common with any majority that has acknowledged a commit. */
-static bool is_half(struct voter_set set, uint32_t places)
+static bool is_half(const struct control *control, uint32_t places)
 {
-	return 2 * (uint32_t) __builtin_popcount(set.places & places) >= set.size;
+	return 2 * (uint32_t) __builtin_popcount(control->voters.places & places) >= control->voters.size &&
+		   2 * (uint32_t) __builtin_popcount(control->next_voters.places & places) >=
+			   control->next_voters.size;
 }
 
 /*
@@ -213,15 +215,19 @@ static bool is_half(struct voter_set set, uint32_t places)
 static bool wins_despite_damage(const struct control *control, int place)
 {
 	uint32_t supporters = find_supporters(control, place, true);
-	uint32_t others = (control->voters.places | control->next_voters.places) & ~supporters;
+	uint32_t opponents = 0;
 
-	if (!is_half(control->voters, supporters) || !is_half(control->next_voters, supporters))
-		return false;
 	for (int i = 0; i < (int) control->config.n_members; i++)
-		if (((others >> i & 1) != 0 && !control_has_flag(control, i, REPORT_IS_DAMAGED)) ||
+	{
+		if (((control->voters.places | control->next_voters.places) >> i & 1) == 0 ||
+			control_has_flag(control, i, REPORT_IS_DAMAGED))
+			continue;
+		if (control->nodes[i].voted_term != control->term ||
 			is_quorum(control, find_supporters(control, i, false)))
 			return false;
-	return true;
+		opponents |= 1u << i & ~supporters;
+	}
+	return is_half(control, opponents == 0 ? supporters : find_supporters(control, place, false));
 }
 
 bool control_can_win(const struct control *control, int place)
