@@ -133,12 +133,15 @@ static bool has_other_primary(const struct turn *t)
 	return t->place >= 0 && t->control->primary_id != 0 && t->control->primary_id != t->facts->node_id;
 }
 
-/* A node can follow the primary to its own timeline as it is. */
+/* A node can follow the primary to its own timeline as it is, unless that would hide a loss of WAL (U17). */
 static bool must_forget(const struct turn *t)
 {
-	return has_unused_timeline(&t->steward->stock, t->control) &&
-		   !(has_other_primary(t) && t->steward->stock.newest_timeline == t->control->term &&
-			 t->facts->verdict == VERDICT_NONE);
+	const struct wal_stock *stock = &t->steward->stock;
+
+	return has_unused_timeline(stock, t->control) &&
+		   !(has_other_primary(t) && stock->newest_timeline == t->control->term &&
+			 t->facts->verdict == VERDICT_NONE &&
+			 !had_more_than(stock, t->facts, end_of_wal(stock, t->control)));
 }
 
 /* U6: an earlier life may already have written on this timeline. */
