@@ -1,0 +1,49 @@
+# The simulator of physical mode, around the code in src/engines/physical/rules.  Output goes to build/physical/, or to BUILD.
+#
+#   make check                          a short run and the planted bugs; the unit layer of "make check" runs this
+#   make run SEEDS=20000 SEED_BASE=0    more seeds
+#   make write                          records in planted-bugs which seeds catch them now
+ROOT := ../..
+BUILD ?= $(ROOT)/build/physical
+SEEDS ?= 20000
+SEED_BASE ?= 0
+CFLAGS ?= -O2 -g1
+# Little of the core is needed, and the linker drops the rest.
+override LDFLAGS += -Wl,--gc-sections
+FLAGS := -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -ffunction-sections -I$(ROOT)/src -I.
+
+SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/engines/physical/rules/*.c)
+SOURCES += $(ROOT)/src/paxos/config.c $(ROOT)/src/paxos/quorum.c $(ROOT)/src/libs/command/term_lease.c
+OBJECTS := $(SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o) $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
+RUN_BUGS := BUILD='$(BUILD)' COMPILE='$(CC) $(FLAGS) $(CFLAGS) $(LDFLAGS)' OBJECTS='$(OBJECTS)' ./run-bugs
+
+$(BUILD)/sim: $(OBJECTS)
+	@$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^
+
+$(BUILD)/src/%.o: $(ROOT)/src/%.c
+	@mkdir -p $(@D)
+	@$(CC) $(FLAGS) -Werror -MMD -MP $(CFLAGS) -c -o $@ $<
+
+$(BUILD)/%.o: %.c
+	@mkdir -p $(@D)
+	@$(CC) $(FLAGS) -Werror -MMD -MP $(CFLAGS) -c -o $@ $<
+
+check: $(BUILD)/sim
+	@$< 0 300
+	@$(RUN_BUGS)
+
+run: $(BUILD)/sim
+	@$< $(SEED_BASE) $(SEEDS)
+
+bugs: $(BUILD)/sim
+	@$(RUN_BUGS) $(BUGS)
+
+write: $(BUILD)/sim
+	@$(RUN_BUGS) --write $(BUGS)
+
+clean:
+	rm -rf $(BUILD)
+
+-include $(OBJECTS:.o=.d)
+
+.PHONY: check run bugs write clean

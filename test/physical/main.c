@@ -1,0 +1,242 @@
+/*
+ * main.c - runs seeds.  A run forms a cluster, injects faults, lets the cluster recover, and then times one more fault.
+ *
+ *	sim FIRST COUNT		runs these seeds, and stops at the first failure
+ *	sim trace SEED		prints the events of one run
+ */
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "sim.h"
+
+#define FAULTY_TIMEOUTS 30
+/* A failed clone pauses for up to 30 s, and a leaving primary for 10 s between its transfers. */
+#define RECOVERY_MAX_MS 90000
+
+struct world world;
+bool is_tracing;
+
+uint32_t below(uint32_t limit)
+{
+	uint64_t z = world.random += UINT64_C(0x9e3779b97f4a7c15);
+
+	z = (z ^ z >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
+	z = (z ^ z >> 27) * UINT64_C(0x94d049bb133111eb);
+	return (uint32_t) ((z >> 32) * limit >> 32);
+}
+
+bool chance(uint32_t percent)
+{
+	return percent >= 100 || below(100) < percent;
+}
+
+void trace(const struct node *node, const char *format, ...)
+{
+	va_list arguments;
+
+	printf("%6" PRIu64 " ", world.now_ms);
+	if (node != NULL)
+		printf("node %u ", node->id);
+	va_start(arguments, format);
+	vprintf(format, arguments);
+	va_end(arguments);
+	putchar('\n');
+}
+
+void fail(const char *what)
+{
+	EACH_NODE (node)
+		if (is_tracing && node->store != 0)
+			server_describe(node);
+	printf("not ok - seed %" PRIu64 ": %s\n", world.seed, what);
+	exit(1);
+}
+
+void control_assert_failed(const char *condition, const char *file, int line)
+{
+	TRACE(NULL, "assertion at %s:%d", file, line);
+	fail(condition);
+}
+
+static void tick(void)
+{
+	uint32_t first = below(NODES);
+
+	world.now_ms += TICK_MS;
+	if (!world.is_calm && below(world.fault_interval_ms) < TICK_MS)
+		inject_fault(NULL);
+	for (uint32_t i = 0; i < NODES; i++)
+		server_tick(&world.nodes[(first + i) % NODES]);
+	log_advance();
+	oracle_leases();
+}
+
+/* ---------------------------------------------------------------- the phases of a run */
+
+static void choose_theme(uint64_t seed)
+{
+	memset(&world, 0, sizeof(world));
+	world.seed = seed;
+	world.random = seed * UINT64_C(0xd6e8feb86659fd93);
+	world.timeout_ms = chance(75) ? DEFAULT_TIMEOUT_MS / 2 : DEFAULT_TIMEOUT_MS;
+	choose_faults();
+	world.fault_interval_ms = 20u << below(4);
+	world.ambush_percent = below(4) * 25;
+	world.pace_percent = 100 - 25 * below(4);
+	world.write_percent = 5u << below(5);
+	world.has_pulses = chance(50);
+}
+
+/* The seed's data may have a history of its own, and the others may begin as copies of it. */
+static void form_cluster(void)
+{
+	static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 4, 5, 5};
+	uint32_t n_voters = sizes[below(10)];
+	struct node *seed = &world.nodes[below(n_voters)];
+	struct paxos_config config = {.epoch = 1, .cluster_id = {{1}}};
+	struct record *commit;
+
+	EACH_NODE (node)
+	{
+		node->id = (uint32_t) (node - world.nodes) + 1;
+		node->clock_percent = 90 + 10 * below(3);
+		node->timeout_ms = world.timeout_ms;
+		node->weakness = chance(30) ? STALL_RECEIVE : chance(30) ? below(STALLS) : STALLS;
+		if (node->id > n_voters)
+			continue;
+		provision(node);
+		config_add(&config, node->id, node->store, false);
+		world.declared |= 1u << node->id;
+	}
+	commit = wal_append(seed->data.written, 1 + below(4), 0);
+	world.shown = commit->commit = commit;
+	control_init(&world.control, &config);
+	EACH_NODE (node)
+	{
+		node->base = world.control;
+		if (node == seed)
+			node->data = data_at(seed->data.system_id, commit->checkpoint, commit);
+		else if (node->store != 0 && chance(10))
+			node->data.system_id = seed->data.system_id, node->data.written = node->data.flushed =
+															 node->data.checkpoint = node->data.needed =
+																 node->data.pages = commit->checkpoint;
+	}
+	/* The operator is late in marking one of the others as replaceable. */
+	EACH_NODE (node)
+		if (node != seed && node->store != 0 && chance(10))
+		{
+			node->data.is_replaceable = false;
+			for (uint32_t i = below(100); i > 0; i--)
+				tick();
+			node->data.is_replaceable = true;
+			break;
+		}
+}
+
+static bool has_recovered(void)
+{
+	const struct control *control = &world.control;
+
+	if (!control->is_established || control_voters_are_changing(control) ||
+		control->renewal.timeout_ms != DEFAULT_TIMEOUT_MS || control->transfer.successor != 0 ||
+		control->config.n_members != (uint32_t) __builtin_popcount(world.declared) ||
+		control->voters.size != control->config.n_members ||
+		position_of(world.acknowledged).timeline != control->term)
+		return false;
+	EACH_NODE (node)
+	{
+		const struct server *server = &node->server;
+
+		if ((world.declared >> node->id & 1) == 0)
+			continue;
+		if (store_of(&control->config, node->id) != node->store || server->stop_ms != 0)
+			return false;
+		if (node->id == control->primary_id
+				? !term_lease_is_valid(&server->lease, clock_of(node))
+				: !server->has_joined || server->receiver != RECEIVER_STREAMING ||
+					  !control_has_flag(control, control_place(control, node->id), REPORT_IS_READY))
+			return false;
+	}
+	return true;
+}
+
+static void recover(void)
+{
+	uint64_t deadline_ms = world.now_ms + RECOVERY_MAX_MS;
+
+	TRACE(NULL, "the faults end");
+	world.is_calm = true;
+	world.pace_percent = 100;
+	world.write_percent = 50;
+	EACH_NODE (node)
+	{
+		node->timeout_ms = DEFAULT_TIMEOUT_MS;
+		node->weakness = STALLS;
+		memset(node->stalled_ms, 0, sizeof(node->stalled_ms));
+	}
+	for (uint32_t good_ms = 0; good_ms < DEFAULT_TIMEOUT_MS;
+		 good_ms = has_recovered() ? good_ms + TICK_MS : 0)
+	{
+		if (world.now_ms > deadline_ms)
+			fail("the cluster does not recover");
+		tick();
+	}
+}
+
+/* Writes must resume within 3 s of a kill, and within 5 s of any other fault of one node. */
+static void time_failover(void)
+{
+	static const enum stall stalls[] = {STALL_ALL, STALL_WAL_LINK, STALL_LOG_LINK};
+	const struct control *control = &world.control;
+	struct node *victim = node_of(chance(80) ? control->primary_id : control->config.members[0].node_id);
+	bool kills = chance(50);
+	uint64_t deadline_ms = world.now_ms + (kills ? 3000 : 5000);
+	uint64_t term = control->term + (victim->id == control->primary_id);
+	Wal before = node_of(control->primary_id)->data.written;
+
+	TRACE(victim, "has the last fault");
+	if (kills)
+		server_stop(victim, chance(50) ? below(3000) : 10000);
+	else
+		victim->stalled_ms[stalls[below(3)]] = UINT64_MAX;
+	while (world.acknowledged->position.timeline < term ||
+		   !position_is_before(before->position, world.acknowledged->position))
+	{
+		if (world.now_ms > deadline_ms)
+			fail("writes do not resume in time");
+		tick();
+	}
+}
+
+static void run(uint64_t seed)
+{
+	choose_theme(seed);
+	form_cluster();
+	while (world.now_ms < FAULTY_TIMEOUTS * world.timeout_ms)
+		tick();
+	recover();
+	if (world.hazard != NULL)
+		fail(world.hazard);
+	if (world.control.voters.size >= 3)
+		time_failover();
+}
+
+int main(int argc, char **argv)
+{
+	uint64_t first;
+	uint64_t count;
+
+	if (argc != 3)
+	{
+		fprintf(stderr, "usage: %s FIRST COUNT, or %s trace SEED\n", argv[0], argv[0]);
+		return 2;
+	}
+	is_tracing = strcmp(argv[1], "trace") == 0;
+	first = strtoull(argv[is_tracing ? 2 : 1], NULL, 10);
+	count = is_tracing ? 1 : strtoull(argv[2], NULL, 10);
+	for (uint64_t seed = first; seed < first + count; seed++)
+		run(seed);
+	check_formats();
+	printf("ok - %" PRIu64 " seeds from %" PRIu64 ", and the formats\n", count, first);
+	return 0;
+}

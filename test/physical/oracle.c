@@ -1,0 +1,119 @@
+/*
+ * oracle.c - the invariants.  They rest on the identity of records and on the log's entries, not on what the rules conclude.
+ */
+#include "sim.h"
+
+/* A client has seen this WAL's commits. */
+void oracle_show(Wal wal)
+{
+	if (wal == NULL || wal_is_prefix(wal->commit, world.shown))
+		return;
+	if (!wal_is_prefix(world.shown, wal->commit))
+		fail("a commit is lost after a client has seen it");
+	world.shown = wal->commit;
+}
+
+/* A standby may show a commit of the current primary before a quorum has it, but no other that can be lost. */
+void oracle_join(const struct node *node)
+{
+	Wal wal = node->server.replayed;
+	bool is_current = wal->position.timeline == node->server.control.term && wal->writer != node->id;
+
+	oracle_show(is_current ? wal->fork : wal);
+}
+
+void oracle_promote(const struct node *node, uint32_t timeline)
+{
+	Wal end = node->server.replayed;
+
+	if (world.begun[timeline]++ != 0)
+		fail("a timeline is begun twice");
+	if (!wal_is_prefix(node->data.pages, end))
+		fail("a primary's data files are ahead of its WAL");
+	if (node->data.newest_timeline != end->position.timeline)
+		fail("a history file names the wrong parent");
+	if (node->server.control.term == timeline &&
+		(end->slot < node->server.control.durable_slot || end->slot < node->base.slot))
+		fail("a primary lacks rows that the log need not keep");
+}
+
+void oracle_receive(const struct node *node, Wal record)
+{
+	Wal pages = node->data.pages;
+
+	if (record->parent != node->data.written ||
+		!(wal_is_prefix(pages, record) || wal_is_prefix(record, pages)))
+		fail("a standby mixes two histories");
+}
+
+void oracle_rewind(const struct node *node)
+{
+	if (!wal_is_prefix(node->data.pages, node->data.written))
+		fail("a rewind misses changed pages");
+}
+
+void oracle_clone(const struct node *node)
+{
+	const struct data *data = &node->data;
+	const struct server *server = &node->server;
+
+	if (data->is_replaceable || position_is_before(position_of(data->flushed), node->lost))
+		return;
+	if (data->system_id != world.control.system_id)
+		fail("another system's data is replaced without an order");
+	if (server->verdict_term == server->control.term &&
+		(server->verdict == VERDICT_TOO_OLD || data->cannot_rewind || data->found != NULL ||
+		 !wal_is_prefix(data->pages, data->flushed)))
+		return;
+	fail("a node clones although a rewind, or nothing, would do");
+}
+
+void oracle_vote(const struct node *node)
+{
+	const struct control *control = &world.control;
+	int place = control_place(control, node->id);
+
+	if (control->primary_id == 0 && control->nodes[place].voted_term == control->term &&
+		position_is_before(control_reach(control, place), node->acknowledged))
+	{
+		TRACE(node, "votes too low");
+		world.hazard = "a vote counts as less than its node has acknowledged";
+	}
+}
+
+/* The primary has ended its term for the request in that slot. */
+void oracle_transfer(uint32_t primary_id, uint64_t request_slot)
+{
+	uint32_t requester_id = log_entry(request_slot)->origin.node_id;
+
+	for (uint64_t slot = request_slot; slot < world.control.slot; slot++)
+	{
+		const struct entry *entry = log_entry(slot);
+		struct control_command command;
+
+		if ((entry->origin.node_id == requester_id || entry->origin.node_id == primary_id) &&
+			!entry->is_stale && control_command_decode(&command, entry->bytes, entry->length) &&
+			command.kind == CONTROL_TRANSFER && command.transfer.successor == 0 &&
+			command.report.term + 1 == world.control.term)
+			fail("a withdrawn transfer takes place");
+	}
+}
+
+/* A frozen server counts too, because it could wake up and answer a query at any moment. */
+void oracle_leases(void)
+{
+	int n_valid = 0;
+
+	EACH_NODE (node)
+	{
+		if (node->server.life == 0 || !term_lease_is_valid(&node->server.lease, clock_of(node)))
+			continue;
+		if (++n_valid > 1)
+			fail("two primaries hold valid leases");
+		if (node->server.lease.term != world.control.term)
+			fail("a lease outlasts its term");
+		oracle_show(node->server.visible);
+		if (!wal_is_prefix(world.shown, node->data.flushed))
+			fail("a commit is lost: a primary serves without it");
+	}
+}
