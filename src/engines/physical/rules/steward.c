@@ -133,12 +133,15 @@ static bool has_other_primary(const struct turn *t)
 	return t->place >= 0 && t->control->primary_id != 0 && t->control->primary_id != t->facts->node_id;
 }
 
-/* A node can follow the primary to its own timeline as it is. */
+/* A node can follow the primary to its own timeline as it is, unless that would hide a loss of WAL (U17). */
 static bool must_forget(const struct turn *t)
 {
-	return has_unused_timeline(&t->steward->stock, t->control) &&
-		   !(has_other_primary(t) && t->steward->stock.newest_timeline == t->control->term &&
-			 t->facts->verdict == VERDICT_NONE);
+	const struct wal_stock *stock = &t->steward->stock;
+
+	return has_unused_timeline(stock, t->control) &&
+		   !(has_other_primary(t) && stock->newest_timeline == t->control->term &&
+			 t->facts->verdict == VERDICT_NONE &&
+			 !had_more_than(stock, t->facts, end_of_wal(stock, t->control)));
 }
 
 /* U6: an earlier life may already have written on this timeline. */
@@ -392,7 +395,7 @@ static void maintain_lease(const struct turn *t, struct term_lease *lease)
 
 	if (!is_in(t->steward, IN_OFFICE & ~IN(RELEASING)) || has_term_changed(t) || !t->control->is_established)
 		term_lease_end(lease);
-	else if (renewal->timeout_ms <= t->steward->sent_timeout_ms && until_ms > lease->until_ms)
+	else if (renewal->sent_ms >= t->steward->shortened_ms && until_ms > lease->until_ms)
 	{
 		lease->term = t->control->term;
 		lease->timeout_ms = renewal->timeout_ms;
@@ -511,8 +514,10 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 	if (steward_has_lost_wal(t->steward, t->facts))
 		return;
 	report->flags |= REPORT_VOTES;
+	/* U7: if all its records of the newest timeline lie after a hole, its promotion would name the wrong parent. */
 	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent &&
-		(report->flags & REPORT_IS_DAMAGED) == 0 && t->facts->has_log)
+		stock->newest_timeline <= stock->replayed.timeline && (report->flags & REPORT_IS_DAMAGED) == 0 &&
+		t->facts->has_log)
 		report->flags |= REPORT_IS_CANDIDATE;
 }
 
@@ -705,6 +710,8 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 	if (command->kind == CONTROL_REPORT)
 	{
 		term_begin_renewal(lease, facts->now_ms, facts->timeout_ms);
+		if (facts->timeout_ms < steward->sent_timeout_ms)
+			steward->shortened_ms = facts->now_ms;
 		steward->sent_timeout_ms = facts->timeout_ms;
 		steward->reported_ms = facts->now_ms;
 	}
