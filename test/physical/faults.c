@@ -43,16 +43,12 @@ static bool has_lost_disk(void)
 	return false;
 }
 
-/* Without the lost disk's report, no rule could tell a torn tail from a second damaged WAL. */
 static void lose_power(struct node *node)
 {
 	struct data *data = &node->data;
 	uint32_t n_unflushed = (uint32_t) (lsn_of(data->written) - lsn_of(data->flushed));
-	Wal end = wal_at(data->written, lsn_of(data->flushed) + below(n_unflushed + 1));
 
-	if (lsn_of(end) + 1 < lsn_of(data->written) && data->found == NULL && chance(50) && !has_lost_disk())
-		data->found = data->written;
-	data->written = end;
+	data->written = wal_at(data->written, lsn_of(data->flushed) + below(n_unflushed + 1));
 	flush_wal(node);
 	node->notes.acknowledged = node->notes.synced;
 	crash(node);
@@ -124,7 +120,7 @@ static bool is_intact(const struct node *node)
 	const struct data *data = &node->data;
 
 	return store_of(&world.control.config, node->id) == node->store && !data->is_rogue &&
-		   !data->is_replaceable && data->system_id == world.control.system_id && data->found == NULL &&
+		   !data->is_replaceable && data->system_id == world.control.system_id &&
 		   node->rewind_source == NULL && lsn_of(data->needed) <= lsn_of(data->flushed) &&
 		   !position_is_before(data->flushed->position, position_max(node->lost, floor_of(node)));
 }
@@ -157,19 +153,14 @@ static bool may_damage(const struct node *victim, bool loses_log)
 		   is_enough((struct voter_set){planned, __builtin_popcount(planned)}, intact_ids, needs_majority);
 }
 
-/*
- * No rule can cope with a loss that leaves no trace: in the notes, in the published floor, or as records after a hole.  A hole looks like a torn
- * tail, so recovery must also know of any data page that is ahead of it.
- */
+/* No rule can cope with a loss that leaves no trace in the notes or in the published floor. */
 static void replace_data(struct node *node, struct data data, struct notes notes)
 {
 	struct wal_position had = position_max(floor_of(node), notes.acknowledged);
-	struct wal_position end = position_max(position_of(data.flushed), position_of(data.found));
+	struct wal_position end = position_of(data.flushed);
 	bool is_shown = position_is_before(end, had) && !position_equals(had, notes.excused);
-	bool is_hole = data.found == node->data.flushed &&
-				   (lsn_of(data.pages) <= lsn_of(data.flushed) || data.pages == data.needed);
 
-	if (!is_intact(node) || !may_damage(node, false) || !(is_shown || is_hole))
+	if (!is_intact(node) || !may_damage(node, false) || !is_shown)
 		return;
 	TRACE(node, "is damaged");
 	node->lost = position_max(position_of(node->data.written), had);
@@ -187,7 +178,6 @@ static void damage_wal(struct node *node)
 
 	if (n_records < 2)
 		return;
-	data.found = chance(50) ? data.flushed : NULL;
 	data.written = data.flushed = wal_at(data.flushed, lsn_of(data.checkpoint) + below(n_records - 1));
 	/* The newest timeline's segment is gone, but not its history file. */
 	if (lsn_of(node->data.flushed->fork) >= lsn_of(data.checkpoint) && chance(50))

@@ -62,7 +62,7 @@ void oracle_clone(const struct node *node)
 	if (data->system_id != world.control.system_id)
 		fail("another system's data is replaced without an order");
 	if (server->verdict_term == server->control.term &&
-		(server->verdict == VERDICT_TOO_OLD || data->cannot_rewind || data->found != NULL ||
+		(server->verdict == VERDICT_TOO_OLD || data->cannot_rewind ||
 		 !wal_is_prefix(data->pages, data->flushed)))
 		return;
 	fail("a node clones although a rewind, or nothing, would do");
@@ -74,7 +74,7 @@ void oracle_vote(const struct node *node)
 	int place = control_place(control, node->id);
 
 	if (control->primary_id == 0 && control->nodes[place].voted_term == control->term &&
-		position_is_before(control_reach(control, place), node->acknowledged))
+		position_is_before(control->nodes[place].floor, node->acknowledged))
 	{
 		TRACE(node, "votes too low");
 		world.hazard = "a vote counts as less than its node has acknowledged";

@@ -14,10 +14,10 @@ void server_describe(const struct node *node)
 	struct wal_position floor = place >= 0 ? world.control.nodes[place].floor : (struct wal_position){0};
 
 	trace(node,
-		  "is %s, place %d: system %" PRIu64 ", history %u, WAL %u/%" PRIu64 ", found %" PRIu64
+		  "is %s, place %d: system %" PRIu64 ", history %u, WAL %u/%" PRIu64
 		  ", needed %" PRIu64 ", floor %u/%" PRIu64 ", noted %" PRIu64 ", excused %" PRIu64,
 		  node->server.life != 0 ? state_names[node->server.steward.state] : "down", place, data->system_id,
-		  data->newest_timeline, data->flushed->position.timeline, lsn_of(data->flushed), lsn_of(data->found),
+		  data->newest_timeline, data->flushed->position.timeline, lsn_of(data->flushed),
 		  lsn_of(data->needed), floor.timeline, floor.lsn, node->notes.acknowledged.lsn,
 		  node->notes.excused.lsn);
 }
@@ -185,7 +185,7 @@ static void restart(struct node *node, enum steward_action action)
 	struct node *source = action == ACTION_REWIND ? node_of(control->primary_id) : NULL;
 
 	if (action == ACTION_FORGET)
-		node->data.newest_timeline = steward_reach(&node->server.steward.stock).timeline;
+		node->data.newest_timeline = node->server.steward.stock.needed.timeline;
 	else if (action == ACTION_REWIND)
 		node->notes.excused = control->nodes[control_place(control, node->id)].floor;
 	else if (action == ACTION_INSTALL)

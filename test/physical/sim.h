@@ -44,7 +44,6 @@ struct data
 	bool is_rogue; /* it was promoted without the steward */
 	Wal written;
 	Wal flushed;
-	Wal found;
 	Wal checkpoint;
 	Wal needed; /* how far recovery knows that it has to go */
 	Wal pages;  /* how far the changes in the data files really go */

@@ -22,7 +22,6 @@ struct wal_stock stock_of(const struct node *node)
 	return (struct wal_stock){.system_id = data->system_id,
 							  .replayed = replayed,
 							  .needed = position_max(replayed, position_of(data->needed)),
-							  .found = position_of(data->found),
 							  .acknowledged = node->notes.acknowledged,
 							  .excused = node->notes.excused,
 							  .newest_timeline = data->newest_timeline,
@@ -34,8 +33,6 @@ struct wal_stock stock_of(const struct node *node)
 void flush_wal(struct node *node)
 {
 	node->data.flushed = node->data.written;
-	if (lsn_of(node->data.found) <= lsn_of(node->data.flushed))
-		node->data.found = NULL;
 }
 
 static void note_acknowledgment(struct node *node)
@@ -62,7 +59,7 @@ static void complete_checkpoint(struct node *node, Wal checkpoint)
 
 static enum stream_verdict judge(const struct node *primary, const struct wal_stock *stock)
 {
-	if (!wal_has_position(primary->data.flushed, steward_reach(stock)))
+	if (!wal_has_position(primary->data.flushed, stock->needed))
 		return VERDICT_DIVERGED;
 	return stock->replayed.lsn < primary->data.oldest_lsn ? VERDICT_TOO_OLD : VERDICT_NONE;
 }
@@ -95,7 +92,7 @@ static void connect_receiver(struct node *node)
 	struct server *server = &node->server;
 	struct node *primary = server->source;
 	struct wal_stock stock = stock_of(node);
-	struct wal_position reach = steward_reach(&stock);
+	struct wal_position reach = stock.needed;
 
 	server->receiver = RECEIVER_ABSENT;
 	if (!serves_term(primary, server->source_term, node) || primary->data.system_id != stock.system_id ||
@@ -175,7 +172,6 @@ static void promote(struct node *node)
 		return;
 	}
 	data->written = data->flushed = wal_append(server->replayed, timeline, node->id);
-	data->found = NULL;
 	server->is_primary = true;
 }
 

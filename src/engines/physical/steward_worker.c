@@ -266,7 +266,7 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 	switch (action)
 	{
 		case ACTION_FORGET:
-			timelines_forget_after(steward_reach(stock).timeline);
+			timelines_forget_after(stock->needed.timeline);
 			restart(SIGINT, "to leave a timeline of which it has no WAL");
 		case ACTION_REWIND:
 			node_file->excused = control->nodes[control_place(control, worker->facts.node_id)].floor;
@@ -305,7 +305,7 @@ static void act(StewardWorker *worker, enum steward_action action)
 			receiver_fence();
 			break;
 		case ACTION_FOLLOW:
-			receiver_follow(worker->steward.term, steward_reach(&worker->steward.stock));
+			receiver_follow(worker->steward.term, worker->steward.stock.needed);
 			break;
 		case ACTION_CLONE:
 			start_clone(worker);
@@ -354,7 +354,7 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 	bool has_joined = steward_has_joined_term(&worker->steward, &worker->facts);
 	int primary = control_place(control, control->primary_id);
 	TermView view = {
-		.term = control->term, .primary_id = control->primary_id, .timeout_ms = control->renewal.timeout_ms};
+		.term = control->term, .primary_id = control->primary_id, .alive = control->renewal_slot, .timeout_ms = control->renewal.timeout_ms};
 
 	if (primary < 0 || !(has_joined || (worker->steward.state == STEWARD_DEPOSED && control->is_established)))
 		return;
@@ -364,8 +364,7 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 	else if (has_joined && pg_atomic_read_u64(&primary_board->active_term) == 0)
 		(void) term_activate(control->term);
 	strlcpy(view.address, control->nodes[primary].report.address, sizeof(view.address));
-	if (pg_atomic_read_u64(&primary_board->term) == view.term &&
-		strcmp(primary_read_view().address, view.address) == 0)
+	if (primary_read_view().alive == view.alive)
 		return;
 	if (!has_joined)
 		tickets_note_gap();

@@ -110,7 +110,7 @@ $cluster->forget_node($lost);
 	delete $cluster->{read}{$lost};
 	my $address = $cluster->new_server($lost);
 	$caller = $cluster->client($cluster->primary);
-	$caller->send("SELECT paxos_replace_node($lost, '$address')");
+	$caller->send("SELECT paxos_replace_node($lost, $lost, '$address')");
 }
 ok($cluster->wait_for_log($lost, qr/has data that is not the cluster's/), 'a new server keeps its data until the operator agrees');
 $cluster->permit_replacing($lost);

@@ -102,7 +102,7 @@ $cluster->node($primary)->append_conf('postgresql.conf', 'max_connections = 150'
 $cluster->stop($primary);
 $cluster->start($primary);
 $cluster->settle;
-$cluster->try($primary, "SELECT paxos_transfer_primary($primary)");
+$cluster->transfer($primary);
 $cluster->is_everywhere('SHOW max_connections', 150, "standbys raise max_connections to the primary's by themselves");
 
 done_testing();

@@ -142,10 +142,7 @@ static void take_report(struct control *control, int place, const struct control
 	node->report = *report;
 	node->report.keep_lsn = keep_lsn;
 	if (has_our_data)
-	{
 		node->floor = position_max(node->floor, report->position);
-		node->found = position_max(node->found, command->floor);
-	}
 	if (control_has_flag(control, place, REPORT_VOTES))
 		node->voted_term = control->term;
 	if (control_has_flag(control, place, REPORT_RENEWS) && report->life == control->primary_life &&
@@ -165,11 +162,6 @@ static bool is_only_seed(const struct control *control, int place)
 	return true;
 }
 
-struct wal_position control_reach(const struct control *control, int place)
-{
-	return position_max(control->nodes[place].floor, control->nodes[place].found);
-}
-
 static bool is_candidate(const struct control *control, int place)
 {
 	return control_has_flag(control, place, REPORT_IS_CANDIDATE) &&
@@ -177,7 +169,7 @@ static bool is_candidate(const struct control *control, int place)
 }
 
 /* Returns the nodes whose votes the candidate has, or none if it cannot be the primary. */
-static uint32_t find_supporters(const struct control *control, int place, bool ignores_found)
+static uint32_t find_supporters(const struct control *control, int place)
 {
 	const struct control_report *report = &control->nodes[place].report;
 	uint32_t supporters = 0;
@@ -187,8 +179,7 @@ static uint32_t find_supporters(const struct control *control, int place, bool i
 		return 0;
 	for (int i = 0; i < (int) control->config.n_members; i++)
 		if (control->nodes[i].voted_term == control->term &&
-			!position_is_before(report->position,
-								ignores_found ? control->nodes[i].floor : control_reach(control, i)))
+			!position_is_before(report->position, control->nodes[i].floor))
 			supporters |= 1u << i;
 	return (supporters >> place & 1) != 0 ? supporters : 0;
 }
@@ -207,27 +198,16 @@ static bool is_half(const struct control *control, uint32_t places)
 			   control->next_voters.size;
 }
 
-/*
- * The last resort, once every voter has reported and nobody has a quorum.  A record after a hole is either part of a torn tail or a sign of
- * damage, and a power loss can leave one on every node.  If at most half of the voters are damaged, one of the others can replay all that was
- * acknowledged, so such records may be ignored, and so may the voters that know of their damage.
- */
+/* With two or four voters, damage to half of them would block all elections.  The other half then has all that was acknowledged. */
 static bool wins_despite_damage(const struct control *control, int place)
 {
-	uint32_t supporters = find_supporters(control, place, true);
-	uint32_t opponents = 0;
+	uint32_t supporters = find_supporters(control, place);
+	uint32_t others = (control->voters.places | control->next_voters.places) & ~supporters;
 
 	for (int i = 0; i < (int) control->config.n_members; i++)
-	{
-		if (((control->voters.places | control->next_voters.places) >> i & 1) == 0 ||
-			control_has_flag(control, i, REPORT_IS_DAMAGED))
-			continue;
-		if (control->nodes[i].voted_term != control->term ||
-			is_quorum(control, find_supporters(control, i, false)))
+		if ((others >> i & 1) != 0 && !control_has_flag(control, i, REPORT_IS_DAMAGED))
 			return false;
-		opponents |= 1u << i & ~supporters;
-	}
-	return is_half(control, opponents == 0 ? supporters : find_supporters(control, place, false));
+	return is_half(control, supporters);
 }
 
 bool control_can_win(const struct control *control, int place)
@@ -236,7 +216,7 @@ bool control_can_win(const struct control *control, int place)
 		return false;
 	if (control->system_id == 0)
 		return is_only_seed(control, place);
-	return is_quorum(control, find_supporters(control, place, false)) || wins_despite_damage(control, place);
+	return is_quorum(control, find_supporters(control, place)) || wins_despite_damage(control, place);
 }
 
 static void claim(struct control *control, int place, const struct control_command *command)

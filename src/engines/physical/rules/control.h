@@ -107,7 +107,6 @@ struct control_command
 	uint32_t kind;
 	struct control_report report;
 	/* REPORT */
-	struct wal_position floor; /* its WAL may once have reached this far */
 	struct control_renewal renewal;
 	/* DEPOSE: the renewal that has timed out, or the request that the primary carries out; 0 if the primary just resigns. */
 	uint64_t slot;
@@ -137,7 +136,6 @@ struct control_node
 	uint64_t voted_term;
 	struct wal_position
 		floor; /* U16: the highest position that it has reported, which is what its vote counts as */
-	struct wal_position found; /* the highest intact record that it has seen after a hole */
 };
 
 /* A voter that the configuration has dropped loses its bit, but still counts in the size. */
@@ -185,8 +183,6 @@ void control_reconfigure(struct control *control, const struct paxos_config *con
 
 /* Returns the node's place, or -1 if it is no member or is leaving. */
 int control_place(const struct control *control, uint32_t node_id);
-/* The highest position that the node may have acknowledged, as far as its reports say. */
-struct wal_position control_reach(const struct control *control, int place);
 /* Whether that node's claim would succeed now. */
 bool control_can_win(const struct control *control, int place);
 /* Whether the node's last report is of this term, and has that flag. */

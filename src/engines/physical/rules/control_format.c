@@ -116,7 +116,6 @@ static void code_command(Codec *codec, struct control_command *command)
 	code_constant(codec, FORMAT_VERSION);
 	code_u32(codec, &command->kind);
 	code_report(codec, &command->report);
-	code_position(codec, &command->floor);
 	code_renewal(codec, &command->renewal);
 	code_u64(codec, &command->slot);
 	code_u64(codec, &command->epoch);
@@ -156,7 +155,6 @@ static void code_control(Codec *codec, struct control *control)
 		code_report(codec, &control->nodes[i].report);
 		code_u64(codec, &control->nodes[i].voted_term);
 		code_position(codec, &control->nodes[i].floor);
-		code_position(codec, &control->nodes[i].found);
 	}
 	code_u64(codec, &control->system_id);
 	code_u64(codec, &control->term);

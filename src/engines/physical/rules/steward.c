@@ -56,34 +56,23 @@ static bool others_have_majority(const struct turn *t, enum report_flag flag)
 
 /* ---------------------------------------------------------------- the stock */
 
-struct wal_position steward_reach(const struct wal_stock *stock)
-{
-	return position_max(stock->needed, stock->found);
-}
-
 /* U20: a former standby of the seed has its system ID, but may lack its last commits, and must not win the second election. */
 bool steward_is_foreign(const struct wal_stock *stock, const struct control *control)
 {
 	return stock->is_replaceable || (control->system_id != 0 && stock->system_id != control->system_id);
 }
 
-static struct wal_position end_of_wal(const struct wal_stock *stock, const struct control *control)
-{
-	return steward_is_foreign(stock, control) ? (struct wal_position){0}
-											  : position_max(stock->replayed, stock->found);
-}
-
 /* U7: recovery aims at the newest history file, and may then stop short of the end of the WAL. */
 static bool has_unused_timeline(const struct wal_stock *stock, const struct control *control)
 {
-	return !steward_is_foreign(stock, control) && stock->newest_timeline > steward_reach(stock).timeline;
+	return !steward_is_foreign(stock, control) && stock->newest_timeline > stock->needed.timeline;
 }
 
-/* Whether the node is known to have had WAL beyond "end", and no rewind has removed that. */
-static bool had_more_than(const struct wal_stock *stock, const struct steward_facts *facts,
-						  struct wal_position end)
+/* Whether the node is known to have had more WAL than it has replayed, and no rewind has removed that. */
+static bool had_more_wal(const struct wal_stock *stock, const struct steward_facts *facts)
 {
 	int place = control_place(facts->control, facts->node_id);
+	struct wal_position end = steward_is_foreign(stock, facts->control) ? (struct wal_position){0} : stock->replayed;
 	struct wal_position had;
 
 	if (place < 0)
@@ -94,10 +83,7 @@ static bool had_more_than(const struct wal_stock *stock, const struct steward_fa
 
 bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts)
 {
-	const struct wal_stock *stock = &steward->stock;
-
-	return !has_unused_timeline(stock, facts->control) &&
-		   had_more_than(stock, facts, end_of_wal(stock, facts->control));
+	return !has_unused_timeline(&steward->stock, facts->control) && had_more_wal(&steward->stock, facts);
 }
 
 /* ---------------------------------------------------------------- conditions of a standby */
@@ -141,7 +127,7 @@ static bool must_forget(const struct turn *t)
 	return has_unused_timeline(stock, t->control) &&
 		   !(has_other_primary(t) && stock->newest_timeline == t->control->term &&
 			 t->facts->verdict == VERDICT_NONE &&
-			 !had_more_than(stock, t->facts, end_of_wal(stock, t->control)));
+			 !had_more_wal(stock, t->facts));
 }
 
 /* U6: an earlier life may already have written on this timeline. */
@@ -158,8 +144,7 @@ static bool needs_clone(const struct turn *t)
 	if (steward_is_foreign(stock, t->control) || steward_has_lost_wal(t->steward, t->facts))
 		return true;
 	return t->facts->verdict == VERDICT_TOO_OLD ||
-		   (t->facts->verdict == VERDICT_DIVERGED && (!stock->is_consistent || stock->cannot_rewind ||
-													  position_is_before(stock->replayed, stock->found)));
+		   (t->facts->verdict == VERDICT_DIVERGED && (!stock->is_consistent || stock->cannot_rewind));
 }
 
 /* U16: the node's votes must go on covering the WAL that it is about to give up. */
@@ -168,8 +153,7 @@ static bool is_floor_published(const struct turn *t)
 	const struct wal_stock *stock = &t->steward->stock;
 
 	return steward_is_foreign(stock, t->control) ||
-		   (!position_is_before(t->control->nodes[t->place].floor, stock->replayed) &&
-			!position_is_before(control_reach(t->control, t->place), stock->found));
+		   !position_is_before(t->control->nodes[t->place].floor, stock->replayed);
 }
 
 static bool should_clone(const struct turn *t)
@@ -482,17 +466,6 @@ bool steward_has_joined_term(const struct steward *steward, const struct steward
 
 /* ---------------------------------------------------------------- commands */
 
-/* A page is only written after its WAL has been flushed, so a hole before "needed" is no torn tail. */
-static bool is_damaged(const struct turn *t)
-{
-	const struct wal_stock *stock = &t->steward->stock;
-
-	if (steward_is_foreign(stock, t->control))
-		return steward_has_lost_wal(t->steward, t->facts);
-	return had_more_than(stock, t->facts, stock->replayed) ||
-		   (!stock->is_consistent && !position_is_before(stock->found, stock->needed));
-}
-
 static void describe_fenced(const struct turn *t, struct control_command *command)
 {
 	const struct wal_stock *stock = &t->steward->stock;
@@ -504,20 +477,17 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 	{
 		report->system_id = stock->system_id;
 		report->position = stock->replayed;
-		command->floor = stock->found;
 	}
 	if (has_unused_timeline(stock, t->control))
 		return;
-	if (is_damaged(t))
-		report->flags |= REPORT_IS_DAMAGED;
 	/* U17: a node that has lost WAL cannot know how much it has acknowledged. */
 	if (steward_has_lost_wal(t->steward, t->facts))
+	{
+		report->flags |= REPORT_IS_DAMAGED;
 		return;
+	}
 	report->flags |= REPORT_VOTES;
-	/* U7: if all its records of the newest timeline lie after a hole, its promotion would name the wrong parent. */
-	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent &&
-		stock->newest_timeline <= stock->replayed.timeline && (report->flags & REPORT_IS_DAMAGED) == 0 &&
-		t->facts->has_log)
+	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent && t->facts->has_log)
 		report->flags |= REPORT_IS_CANDIDATE;
 }
 

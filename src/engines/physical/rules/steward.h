@@ -35,7 +35,7 @@ enum steward_action
 {
 	ACTION_NONE,
 	ACTION_FENCE,  /* stop the WAL receiver, and let nothing delay replay */
-	ACTION_FOLLOW, /* let the parked receiver connect once, with steward_reach() as this node's position */
+	ACTION_FOLLOW, /* let the parked receiver connect once, with the stock's "needed" as this node's position */
 	ACTION_CLONE,  /* begin to stage a copy of the primary */
 	ACTION_STOP_CLONE, /* give that up */
 	ACTION_PROMOTE,    /* end recovery, on the term's timeline */
@@ -47,7 +47,7 @@ enum steward_action
 	ACTION_ISOLATE,  /* admit only the successor's sender, and terminate the others */
 	ACTION_END_TERM, /* run no more statements */
 	/* The others restart the server. */
-	ACTION_FORGET,  /* delete the timelines after that of steward_reach() */
+	ACTION_FORGET,  /* delete the timelines after that of the stock's "needed" */
 	ACTION_REWIND,  /* save the floor as the stock's "excused", and rewind */
 	ACTION_INSTALL, /* replace the data with the staged copy */
 	ACTION_DISOWN,  /* treat the data as foreign and replaceable from now on */
@@ -59,8 +59,7 @@ struct wal_stock
 {
 	uint64_t system_id;
 	struct wal_position replayed;
-	struct wal_position needed;       /* the data files may have changes up to here; at least "replayed" */
-	struct wal_position found;        /* the last intact record beyond "replayed", or zero */
+	struct wal_position needed;       /* the data files may have changes up to here; at least "replayed" (U8) */
 	struct wal_position acknowledged; /* the last position that this server is known to have acknowledged */
 	struct wal_position excused;      /* its floor when its last rewind began */
 	uint32_t newest_timeline;         /* of its history files */
@@ -167,8 +166,6 @@ enum steward_action steward_step(struct steward *steward, struct term_lease *lea
 bool steward_command(struct steward *steward, struct term_lease *lease, const struct steward_facts *facts,
 					 struct control_command *command);
 
-/* U8: the position that has to be in the primary's history for this node to follow it. */
-struct wal_position steward_reach(const struct wal_stock *stock);
 /* Whether the stock is of another database system, or has yet to be replaced by the seed's. */
 bool steward_is_foreign(const struct wal_stock *stock, const struct control *control);
 /* U17: whether the node lacks WAL that it once had, and that no rewind has removed. */
