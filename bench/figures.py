@@ -96,6 +96,14 @@ GOALS = [
       for node in ('follower', 'leader')),
     Row('ms to the next write after kill -9 of the leader', Key('failover', 'failover', 'leader', 1, 'ms'), goal=100),
 
+    *(versus(f'physical mode, {way}: {text}', Key('physical', work, system, clients, unit), baseline, goal)
+      for text, work, clients, unit, goal in (('TPC-B', 'tpcb', 8, RATE, 0.95), ('WAL of TPC-B', 'tpcb', 8, 'WAL bytes', 1.05),
+                                              ('rows of pgbench -i', 'load', 1, RATE, 0.95), ('WAL of pgbench -i', 'load', 1, 'WAL bytes', 1.05))
+      for way, system, baseline in (('direct', 'physical', 'synchronous'), ('relay / HAProxy', 'relay', 'haproxy'))),
+    *(row for fault, seconds in (('kill', 3), ('freeze', 5), ('partition', 5), ('switchover', 5), ('loaded-kill', 3)) for row in (
+        Row(f'physical mode, {fault}: seconds without writes', Key('physical', fault, 'physical', 3, 's'), goal=seconds),
+        Row(f'physical mode, {fault}: lost commits', Key('physical', fault, 'physical', 3, 'lost'), goal=0))),
+
     *(Row(f'multi-writer {work} / put', Key('tables', work, 'tables', 16), Key('tables', 'put', 'leader', 16), goal,
           Key('tables', 'floor', 'leader', 16)) for work, goal in (('update', 0.8), ('block', 0.6))),
     Row('updates of one hot row per second', Key('tables', 'hot', 'tables', 8), goal=300),

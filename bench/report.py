@@ -108,8 +108,9 @@ def print_goals(results: Results) -> None:
         found = ratios_of(results, row.key, row.baseline) if row.baseline else values_of(results, row.key)
         if found and row.goal is not None:
             sign, is_reached = ('>=', median(found) >= row.goal) if row.key.unit == RATE else ('<=', median(found) <= row.goal)
-            lines.append((row.text, str(row.key.clients), spread(found), middle(ratios_of(results, row.limit, row.baseline)),
-                          f'{sign} {rounded(row.goal, 2)}', 'reached' if is_reached else 'FALLS SHORT'))
+            digits = 3 if row.key.unit == 'WAL bytes' else 2  # Its goal is 1.05.
+            lines.append((row.text, str(row.key.clients), spread(found, digits), middle(ratios_of(results, row.limit, row.baseline)),
+                          f'{sign} {rounded(row.goal, digits)}', 'reached' if is_reached else 'FALLS SHORT'))
     print_columns(lines)
 
 

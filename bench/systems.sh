@@ -85,9 +85,10 @@ start_standby()
 	server_start "$base/$1" || die "standby $1 does not start"
 }
 
+# start_synchronous SETTING
 start_synchronous()
 {
-	start_plain_server primary "${port[synchronous]}"
+	start_plain_server primary "${port[synchronous]}" "$1"
 	start_standby standby1 "${port[standby1]}"
 	start_standby standby2 "${port[standby2]}"
 	sql synchronous -c "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (standby1, standby2)'" \
@@ -174,7 +175,7 @@ start_systems()
 		[plain2]=$((first_port + 17)) [plain3]=$((first_port + 18)))
 	start_plain_server plain "${port[plain]}" &
 	plain=$!
-	start_synchronous &
+	start_synchronous '' &
 	synchronous=$!
 	start_etcd
 	wait $plain && wait $synchronous || exit 1
