@@ -8,7 +8,7 @@ record=$build/parts.results
 gate_seed=1
 mutant_shares=8
 # The variables that change what a test does.
-test_variables='^(PAXOSKV_TEST_|APPS_|MUTANT_|SANITIZE|SOAK_|SECONDS_EACH|SKIP_KEPT|SUITES|NO_DISKS|READ_LEASE|OLDER_MAJORS|PROVE_|.*SEED)'
+test_variables='^(PAXOSKV_TEST_|APPS_|MUTANT_|SANITIZE|SOAK_|SECONDS_EACH|SKIP_KEPT|SUITES|NO_DISKS|READ_LEASE|OLDER_MAJORS|(MAJOR|NODES|ONLY|ASSERTS)$|PROVE_|.*SEED)'
 # The caller may set a seed for all parts, or else assignments for the parts outside the gate.
 seed='' other_variables=''
 # Each part selects its own tests.

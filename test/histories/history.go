@@ -105,6 +105,23 @@ func (h *history) addTransaction(t *transaction) {
 	h.transactions = append(h.transactions, t)
 }
 
+// writesSince returns the acknowledged transactions that have appended to a list and ended after that time.
+func (h *history) writesSince(since int64) []*transaction {
+	h.lock.Lock()
+	defer h.lock.Unlock()
+	var writes []*transaction
+	for _, t := range slices.Backward(h.transactions) {
+		// They are added in nearly the order in which they end.
+		if t.returned < since-int64(time.Second) {
+			break
+		}
+		if t.result == done && len(t.appends) > 0 && t.returned > since {
+			writes = append(writes, t)
+		}
+	}
+	return writes
+}
+
 // withoutUnseen leaves out the unknown writes whose value nobody has read or swapped. They may never have taken effect, so
 // they explain nothing, and each one doubles what the judge has to try.
 func withoutUnseen(operations []porcupine.Operation) []porcupine.Operation {

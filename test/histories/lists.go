@@ -4,6 +4,7 @@ package main
 // dependencies between transactions can be recovered from what was read, and must have no cycle.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -25,11 +26,8 @@ type transaction struct {
 
 func (t *transaction) String() string { return fmt.Sprintf("{read %v, append %v}", t.reads, t.appends) }
 
-// perform sends everything up to COMMIT. paxos_sync() makes it see all that was acknowledged before.
+// perform sends everything from BEGIN to COMMIT.
 func (t *transaction) perform(ctx context.Context, conn *pgx.Conn, age int) error {
-	if _, err := conn.Exec(ctx, "SELECT paxos_sync()"); err != nil {
-		return notSent{err}
-	}
 	block, err := conn.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.Serializable})
 	if err != nil {
 		return notSent{err}
@@ -145,6 +143,27 @@ func (h *listHistory) dependencies() (map[*transaction][]*transaction, error) {
 	return after, nil
 }
 
+// addRealTime puts each transaction after all that were acknowledged before it began. An edge for each such pair would be too
+// many, so the edges go through a chain of empty transactions, one for each acknowledgment.
+func (h *listHistory) addRealTime(after map[*transaction][]*transaction) {
+	acknowledged := slices.DeleteFunc(slices.Clone(h.committed), func(t *transaction) bool { return t.result != done })
+	slices.SortFunc(acknowledged, func(a, b *transaction) int { return cmp.Compare(a.returned, b.returned) })
+	moments := make([]*transaction, len(acknowledged))
+	for i, t := range acknowledged {
+		moments[i] = &transaction{}
+		after[t] = append(after[t], moments[i])
+		if i > 0 {
+			after[moments[i-1]] = append(after[moments[i-1]], moments[i])
+		}
+	}
+	for _, t := range h.committed {
+		earlier, _ := slices.BinarySearchFunc(acknowledged, t.called, func(a *transaction, at int64) int { return cmp.Compare(a.returned, at) })
+		if earlier > 0 {
+			after[moments[earlier-1]] = append(after[moments[earlier-1]], t)
+		}
+	}
+}
+
 // findCycle searches depth first, and returns nil if there is none.
 func findCycle(transactions []*transaction, after map[*transaction][]*transaction) []*transaction {
 	var path []*transaction
@@ -174,8 +193,9 @@ func findCycle(transactions []*transaction, after map[*transaction][]*transactio
 	return nil
 }
 
-// judgeLists returns the number of committed transactions, or what is wrong with them.
-func judgeLists(transactions []*transaction) (int, error) {
+// judgeLists returns the number of committed transactions, or what is wrong with them. If it is strict, their serial order
+// must also agree with real time.
+func judgeLists(transactions []*transaction, strict bool) (int, error) {
 	h := listHistory{order: map[string][]int{}, writer: map[int]*transaction{}, appenders: map[string][]*transaction{}}
 	if err := h.findOrder(transactions); err != nil {
 		return 0, err
@@ -187,7 +207,11 @@ func judgeLists(transactions []*transaction) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if strict {
+		h.addRealTime(after)
+	}
 	if cycle := findCycle(h.committed, after); cycle != nil {
+		cycle = slices.DeleteFunc(cycle, func(t *transaction) bool { return len(t.reads)+len(t.appends) == 0 })
 		return 0, fmt.Errorf("not serializable: each of these must precede the next, and the last the first: %v", cycle)
 	}
 	return len(h.committed), nil
@@ -214,8 +238,24 @@ func checkListJudge() error {
 		{"an append that is there twice", false, []*transaction{{appends: appends{"a": 1}}, {reads: reads{"a": {1, 1}}}}},
 		{"an acknowledged append that is lost", false, []*transaction{{appends: appends{"a": 1}}, {called: 1, reads: reads{"a": {}}}}},
 	} {
-		if _, err := judgeLists(history.transactions); (err == nil) != history.good {
+		if _, err := judgeLists(history.transactions, false); (err == nil) != history.good {
 			return fmt.Errorf("the judge of lists is wrong about %s", history.what)
+		}
+	}
+	return checkStrictJudge()
+}
+
+// checkStrictJudge uses a history whose only serial order is: third, slow, second.
+func checkStrictJudge() error {
+	slow := &transaction{called: 1, returned: 9, reads: map[string][]int{"a": {}}, appends: map[string]int{"b": 1}}
+	second := &transaction{called: 2, returned: 4, appends: map[string]int{"a": 2}}
+	for _, history := range []struct {
+		thirdCalled  int64
+		strict, good bool
+	}{{5, false, true}, {5, true, false}, {3, true, true}} {
+		third := &transaction{called: history.thirdCalled, returned: 6, reads: map[string][]int{"b": {}}}
+		if _, err := judgeLists([]*transaction{slow, second, third}, history.strict); (err == nil) != history.good {
+			return fmt.Errorf("the judge of lists is wrong about real time: %+v", history)
 		}
 	}
 	return nil

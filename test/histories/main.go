@@ -4,6 +4,8 @@
 // canceled: one that is then reported as refused must have had no effect.
 //
 //	histories SECONDS PAGE PORT...    the servers' ports; the rest comes from the environment, as for psql
+//	histories physical OPTION...      runs and breaks a cluster in physical mode itself (physical.go, ./physical)
+//	histories report FILE...          sums up the faults of such runs
 package main
 
 import (
@@ -55,7 +57,8 @@ func outcomeOf(err error) outcome {
 	if errors.As(err, &notSent{}) {
 		return refused
 	}
-	if errors.As(err, &refusal) {
+	// A PANIC can interrupt the flush of a commit record.
+	if errors.As(err, &refusal) && refusal.Severity != "PANIC" {
 		switch refusal.Code {
 		case "57014":
 			canceled.Add(1)
@@ -123,6 +126,17 @@ func (rows) swap(ctx context.Context, conn *pgx.Conn, register string, expected,
 // notSent is an error before COMMIT was sent: whatever it is, nothing took effect.
 type notSent struct{ error }
 
+func (e notSent) Unwrap() error { return e.error }
+
+// sqlState is empty unless the error comes from a server.
+func sqlState(err error) string {
+	var reported *pgconn.PgError
+	if errors.As(err, &reported) {
+		return reported.Code
+	}
+	return ""
+}
+
 func wrap(err error) error {
 	if err == nil {
 		return nil
@@ -157,26 +171,28 @@ func (keys) swap(ctx context.Context, conn *pgx.Conn, register string, expected,
 // ---------------------------------------------------------------- clients
 
 type client struct {
-	history *history
-	id      int
-	port    uint16
-	conn    *pgx.Conn
-	known   map[string]bool // registers that are there
-	last    int             // what it has seen last
+	history  *history
+	id       int
+	port     uint16
+	conninfo string // overrides the environment
+	direct   bool   // its database is in physical mode and lacks the extension
+	conn     *pgx.Conn
+	known    map[string]bool // registers that are there
+	last     int             // what it has seen last
 }
 
 func (c *client) connect(ctx context.Context) error {
 	if c.conn != nil && !c.conn.IsClosed() {
 		return nil
 	}
-	config, err := pgx.ParseConfig("")
+	config, err := pgx.ParseConfig(c.conninfo)
 	if err != nil {
 		return err
 	}
 	config.Port = c.port
 	modes := []pgx.QueryExecMode{pgx.QueryExecModeSimpleProtocol, pgx.QueryExecModeCacheStatement, pgx.QueryExecModeExec}
 	config.DefaultQueryExecMode = modes[rand.IntN(len(modes))]
-	if c.conn, err = pgx.ConnectConfig(ctx, config); err != nil {
+	if c.conn, err = pgx.ConnectConfig(ctx, config); err != nil || c.direct {
 		return err
 	}
 	// PostgreSQL can report a timeout after ReadyForQuery, where it looks like the next statement's. paxoskv prevents that
@@ -205,12 +221,19 @@ func (c *client) disturb(ctx context.Context) error {
 	return err
 }
 
-func (c *client) transact(ctx context.Context, age int) error {
+func (c *client) transact(ctx context.Context, age int) (*transaction, error) {
 	t := &transaction{called: c.history.now(), reads: map[string][]int{}, appends: map[string]int{}}
-	err := t.perform(ctx, c.conn, age)
+	var err error
+	if !c.direct {
+		// This makes the transaction see all that was acknowledged before.
+		_, err = c.conn.Exec(ctx, "SELECT paxos_sync()")
+	}
+	if err = wrap(err); err == nil {
+		err = t.perform(ctx, c.conn, age)
+	}
 	t.returned, t.result = c.history.now(), outcomeOf(err)
 	c.history.addTransaction(t)
-	return err
+	return t, err
 }
 
 // step does one thing on a row, a key or the lists.
@@ -237,7 +260,8 @@ func (c *client) step(ctx context.Context) error {
 		// Nobody writes the previous generation's keys any more, so they are about to expire.
 		return c.operate(ctx, expiring{}, fmt.Sprintf("%s%d %d", expiringPrefix, age-1, rand.IntN(registersNow)), read)
 	}
-	return c.transact(ctx, age)
+	_, err := c.transact(ctx, age)
+	return err
 }
 
 // operate does one operation and notes it, unless it certainly had no effect and showed nothing.
@@ -338,7 +362,7 @@ func run(seconds int, page string, ports []string) error {
 		return errors.New(verdict)
 	}
 	fmt.Printf("linearizable, each row and each key, with %d versions of expiring keys\n", len(versions))
-	committed, err := judgeLists(h.transactions)
+	committed, err := judgeLists(h.transactions, false)
 	if err != nil {
 		return err
 	}
@@ -350,6 +374,14 @@ func run(seconds int, page string, ports []string) error {
 }
 
 func main() {
+	subcommands := map[string]func([]string) error{"physical": runPhysical, "report": reportFiles}
+	if len(os.Args) > 1 && subcommands[os.Args[1]] != nil {
+		if err := subcommands[os.Args[1]](os.Args[2:]); err != nil {
+			fmt.Fprintln(os.Stderr, "histories:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	if len(os.Args) < 4 {
 		fmt.Fprintln(os.Stderr, "usage: histories SECONDS PAGE PORT...")
 		os.Exit(2)

@@ -1,0 +1,360 @@
+// The faults of a cluster in physical mode. Each begins on a whole cluster, and ends by undoing what the harness has done: it
+// starts what it has stopped, and nothing else.
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"time"
+)
+
+type fault struct {
+	name     string
+	strike   func(c *cluster, victim *node)
+	victim   func(c *cluster) *node
+	mayClone bool           // whether a node may need a full copy afterwards
+	explains *regexp.Regexp // the alarms in the servers' logs that it causes
+}
+
+var (
+	killedProcess = regexp.MustCompile(`was terminated by signal 9\b`)
+	// A PANIC ends in abort(). So does a failed assertion, but that has a line of its own.
+	diskIsFull = regexp.MustCompile(`No space left on device|was terminated by signal 6\b`)
+)
+
+var faults = []fault{
+	{name: "kill-primary", strike: kill, victim: thePrimary},
+	{name: "kill-standby", strike: kill, victim: aStandby},
+	{name: "freeze-primary", strike: freeze, victim: thePrimary},
+	{name: "freeze-standby", strike: freeze, victim: aStandby},
+	{name: "kill-backend", strike: killBackend, victim: anyNode, explains: killedProcess},
+	{name: "fast-shutdown", strike: shutDown, victim: anyNode},
+	{name: "switchover", strike: switchOver, victim: aStandby},
+	{name: "isolate-primary", strike: isolate(0), victim: thePrimary},
+	{name: "isolate-standby", strike: isolate(0), victim: aStandby},
+	{name: "cut-sql-port", strike: isolate(sqlPort), victim: anyNode},
+	{name: "cut-peer-port", strike: isolate(peerPort), victim: anyNode},
+	{name: "cut-some-links", strike: cutSomeLinks, victim: anyNode},
+	{name: "power-loss", strike: losePower, victim: anyNode, mayClone: true},
+	{name: "power-loss-all", strike: loseAllPower, victim: thePrimary, mayClone: true},
+	{name: "full-disk", strike: fillDisk, victim: anyNode, mayClone: true, explains: diskIsFull},
+	{name: "kill-two", strike: killTwo, victim: thePrimary, mayClone: true},
+	{name: "kill-winner", strike: killWinner, victim: thePrimary, mayClone: true},
+	{name: "interrupt-rewind", strike: interruptRewind, victim: thePrimary, mayClone: true},
+	{name: "interrupt-clone", strike: interruptClone, victim: nextToReplace, mayClone: true},
+	{name: "replace", strike: replace, victim: nextToReplace, mayClone: true},
+}
+
+func thePrimary(c *cluster) *node { return c.primary }
+func aStandby(c *cluster) *node   { return c.pick(c.others(c.primary)) }
+
+// anyNode is the primary two times in three.
+func anyNode(c *cluster) *node { return c.pick([]*node{c.primary, c.primary, aStandby(c)}) }
+
+// nextToReplace takes the nodes in turn, so that none of the original ones remains.
+func nextToReplace(c *cluster) *node {
+	c.replacements++
+	return c.nodes[c.replacements%len(c.nodes)]
+}
+
+// ---------------------------------------------------------------- steps
+
+func (c *cluster) upTo(limit time.Duration) time.Duration {
+	return time.Duration(c.random.Int64N(int64(limit)))
+}
+
+// hold lets a fault of a minority last. Usually the others have to resume writing meanwhile, but it may also end amid the failover.
+func (c *cluster) hold() {
+	since := c.history.now()
+	c.hurry.Store(false)
+	c.sleep(c.upTo(3 * time.Second))
+	if c.random.IntN(4) != 0 {
+		c.awaitWrite(since)
+	}
+}
+
+func (c *cluster) kill(nodes ...*node) {
+	for _, n := range nodes {
+		c.note("killing %v", n)
+		n.kill()
+	}
+	c.hurry.Store(false)
+}
+
+func (c *cluster) drop(rules []string) {
+	c.note("dropping %q", rules)
+	c.check(changeRules("add", rules))
+	c.dropped = append(c.dropped, rules...)
+}
+
+// cut separates a node from others in both directions. Its clients still reach it.
+func (c *cluster) cut(n *node, others []*node, port int) {
+	var rules []string
+	for _, other := range others {
+		rules = slices.Concat(rules, dropRules(n.machine, other.machine, port), dropRules(other.machine, n.machine, port))
+	}
+	c.drop(rules)
+}
+
+func (c *cluster) heal() {
+	c.note("healing the network")
+	c.check(changeRules("delete", c.dropped))
+	c.dropped = nil
+}
+
+// crash kills a node and starts it again. Half of the time, it loses its unflushed writes in between.
+func (c *cluster) crash(n *node) {
+	c.kill(n)
+	if c.random.IntN(2) == 0 {
+		c.note("%v loses its unflushed writes", n)
+		c.check(n.loseUnflushedWrites())
+	}
+	c.sleep(c.upTo(time.Second))
+	c.start(n)
+}
+
+// watch polls often enough to catch a short step, and returns false if the condition has not held in time.
+func (c *cluster) watch(patience time.Duration, condition func() bool) bool {
+	for until := time.Now().Add(patience); c.ctx.Err() == nil && time.Now().Before(until); c.sleep(10 * time.Millisecond) {
+		if condition() {
+			return true
+		}
+	}
+	return false
+}
+
+// ---------------------------------------------------------------- single faults
+
+func kill(c *cluster, victim *node) {
+	c.kill(victim)
+	c.hold()
+	c.start(victim)
+}
+
+func freeze(c *cluster, victim *node) {
+	c.check(victim.signal("STOP", allProcesses))
+	c.hold()
+	c.note("thawing %v", victim)
+	c.check(victim.signal("CONT", allProcesses))
+}
+
+// killBackend spares the startup process, because PostgreSQL exits on purpose if that dies.
+func killBackend(c *cluster, victim *node) {
+	c.await("a process to kill", failoverPatience, func() error {
+		var pid, kind string
+		err := victim.ask(c.ctx, "SELECT pid::text, backend_type FROM pg_stat_activity WHERE backend_type <> 'startup' ORDER BY random() LIMIT 1", &pid, &kind)
+		if err != nil {
+			return err
+		}
+		c.note("killing %s %s of %v", kind, pid, victim)
+		if err := victim.signal("KILL", pid); err != nil {
+			return err
+		}
+		if !c.watch(5*time.Second, func() bool { return victim.log.has("was terminated by signal 9") }) {
+			return fmt.Errorf("process %s was already exiting", pid)
+		}
+		return nil
+	})
+}
+
+func shutDown(c *cluster, victim *node) {
+	c.check(victim.beginFastShutdown())
+	c.hurry.Store(false)
+	if !c.watch(failoverPatience, victim.isDown) {
+		c.fail(fmt.Errorf("%v has not stopped after a fast shutdown", victim))
+	}
+	c.hold()
+	c.start(victim)
+}
+
+// switchOver may lose its connection if it calls the old primary, which restarts. The result must be the same.
+func switchOver(c *cluster, successor *node) {
+	caller := c.pick(c.nodes)
+	c.note("calling %v", caller)
+	err := caller.administer(c.ctx, "postgres", fmt.Sprintf("SELECT paxos_transfer_primary(%d)", successor.id))
+	if err != nil && (caller != c.primary || !slices.Contains([]string{"", "57P01", "57P02"}, sqlState(err))) {
+		c.fail(err)
+	}
+	c.hurry.Store(false)
+	if c.awaitWhole(); c.primary != successor {
+		c.fail(fmt.Errorf("%v is the primary after a switchover to %v", c.primary, successor))
+	}
+}
+
+func isolate(port int) func(*cluster, *node) {
+	return func(c *cluster, victim *node) {
+		c.cut(victim, c.others(victim), port)
+		c.hold()
+		c.heal()
+	}
+}
+
+// cutSomeLinks leaves the victim at least one neighbor, and may cut the other links in one direction only.
+func cutSomeLinks(c *cluster, victim *node) {
+	others := c.others(victim)
+	c.random.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	for _, other := range others[:1+c.random.IntN(len(others)-1)] {
+		out, in := dropRules(victim.machine, other.machine, 0), dropRules(other.machine, victim.machine, 0)
+		c.drop([][]string{out, in, slices.Concat(out, in)}[c.random.IntN(3)])
+	}
+	c.sleep(100 * time.Millisecond)
+	c.hurry.Store(false)
+	c.sleep(2 * time.Second)
+	c.hold()
+	c.heal()
+}
+
+// losePower cuts the links first, because a machine without power does not close its connections.
+func losePower(c *cluster, victim *node) {
+	c.cut(victim, c.others(victim), 0)
+	c.kill(victim)
+	c.check(victim.loseUnflushedWrites())
+	c.hold()
+	c.heal()
+	c.start(victim)
+}
+
+// fillDisk also takes the space that the server frees meanwhile.
+func fillDisk(c *cluster, victim *node) {
+	c.hurry.Store(false)
+	for range 20 + c.random.IntN(20) {
+		c.check(victim.fillDisk())
+		c.sleep(pollInterval)
+	}
+	c.awaitWrite(c.history.now())
+	c.note("freeing the disk of %v", victim)
+	c.check(os.Remove(victim.ballast()))
+}
+
+// ---------------------------------------------------------------- several at once
+
+// loseAllPower starts a random majority first, which must have every acknowledged commit without the others.
+func loseAllPower(c *cluster, _ *node) {
+	for _, n := range c.nodes {
+		c.check(n.signal("STOP", allProcesses))
+	}
+	c.kill(c.nodes...)
+	for _, n := range c.nodes {
+		c.check(n.loseUnflushedWrites())
+	}
+	for _, i := range c.random.Perm(len(c.nodes))[:len(c.nodes)/2+1] {
+		c.start(c.nodes[i])
+	}
+	c.hold()
+	c.start(c.nodes...)
+}
+
+// killTwo brings the standby back first if the others are no majority.
+func killTwo(c *cluster, primary *node) {
+	standby := aStandby(c)
+	c.kill(standby)
+	c.sleep(c.upTo(300 * time.Millisecond))
+	c.kill(primary)
+	if len(c.nodes) == 3 {
+		c.sleep(c.upTo(time.Second))
+		c.start(standby)
+	}
+	c.hold()
+	c.start(primary, standby)
+}
+
+func killWinner(c *cluster, primary *node) {
+	c.kill(primary)
+	others, winner := c.others(primary), -1
+	if !c.watch(failoverPatience, func() bool {
+		winner = slices.IndexFunc(others, func(n *node) bool { return n.log.has("received promote request") })
+		return winner >= 0
+	}) {
+		c.fail(fmt.Errorf("no node was promoted after %v was killed", primary))
+		return
+	}
+	c.sleep(c.upTo(60 * time.Millisecond))
+	if c.random.IntN(2) == 0 {
+		c.start(primary)
+	}
+	c.crash(others[winner])
+	c.start(primary)
+}
+
+// interruptCopy crashes a node or its source during a program or just after it, when the copy is being installed.
+func (c *cluster) interruptCopy(program string, target, source *node, within time.Duration) {
+	if !c.watch(recoveryPatience, func() bool { return isRunning(program) }) {
+		c.fail(fmt.Errorf("%v has not run %s", target, program))
+	}
+	c.sleep(c.upTo(within))
+	c.note("interrupting the copy; %s is running: %v", program, isRunning(program))
+	c.crash(c.pick([]*node{target, target, source}))
+}
+
+// awaitPrimary waits until one of these nodes is the primary. After a failure it returns any of them.
+func (c *cluster) awaitPrimary(nodes []*node) *node {
+	primary := nodes[0]
+	c.await("a primary", failoverPatience, func() error {
+		found, _, err := c.findPrimary(nodes)
+		if err == nil {
+			primary = found
+		}
+		return err
+	})
+	return primary
+}
+
+// interruptRewind isolates the primary under load, so that it has WAL that the others lack.
+func interruptRewind(c *cluster, primary *node) {
+	c.cut(primary, c.others(primary), 0)
+	c.sleep(100 * time.Millisecond)
+	c.hurry.Store(false)
+	successor := c.awaitPrimary(c.others(primary))
+	c.heal()
+	c.interruptCopy("pg_rewind", primary, successor, 400*time.Millisecond)
+}
+
+// ---------------------------------------------------------------- replacing a node
+
+// wipe puts an empty server on the machine, under its old ID or a new one. It returns the call that admits the server.
+func (c *cluster) wipe(victim *node) (call string) {
+	oldID := victim.id
+	if c.random.IntN(2) == 0 {
+		victim.id = len(c.nodes) + c.replacements
+	}
+	c.kill(victim)
+	c.note("replacing node %d with node %d on %v", oldID, victim.id, victim)
+	c.check(victim.unmount())
+	join := ""
+	for _, other := range c.others(victim) {
+		join += "," + other.peerAddress()
+	}
+	c.initialize(victim, fmt.Sprintf("paxoskv.join = '%s'\npaxoskv.listen = '%s'\n", join[1:], victim.peerAddress()), false)
+	c.start(victim)
+	return fmt.Sprintf("SELECT paxos_replace_node(%d, %d, '%s', request_id => 'replacement %d')", oldID, victim.id, victim.peerAddress(), c.replacements)
+}
+
+// admit repeats the call, which its request ID makes safe, on whichever node is the primary.
+func (c *cluster) admit(call string) {
+	c.await("the replacement", recoveryPatience, func() error {
+		primary, _, err := c.findPrimary(c.nodes)
+		if err == nil {
+			if err = primary.administer(c.ctx, "postgres", call); err != nil {
+				c.note("%v", err)
+			}
+		}
+		return err
+	})
+}
+
+func replace(c *cluster, victim *node) { c.admit(c.wipe(victim)) }
+
+func interruptClone(c *cluster, victim *node) {
+	call := c.wipe(victim)
+	source := c.awaitPrimary(c.others(victim))
+	admitted := make(chan struct{})
+	go func() {
+		defer close(admitted)
+		c.admit(call)
+	}()
+	c.interruptCopy("pg_basebackup", victim, source, time.Second)
+	<-admitted
+}

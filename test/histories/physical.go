@@ -1,0 +1,202 @@
+// A run in physical mode: form a cluster, strike it with one fault after another under load, and judge what is left. ./physical
+// prepares the programs, and starts this as process 1 of new namespaces.
+
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	rewoundMessage = "paxoskv has rewound the data directory"
+	clonedMessage  = "paxoskv has replaced the data directory with a clone"
+)
+
+type physicalRun struct {
+	*cluster
+	output    string // the directory for logs and results
+	checkLogs string // the path of tools/check-logs
+	effects   []effect
+	// These do not end the run, because the cluster can go on.
+	needlessClones, alarms []error
+	passed, failed         int
+}
+
+// examineLogs counts the rejoins since the last call, and collects the alarms that the fault does not explain.
+func (r *physicalRun) examineLogs(occasion string, explains *regexp.Regexp) (rewinds, clones int) {
+	var unexplained strings.Builder
+	for _, n := range r.nodes {
+		text := n.log.takeLines()
+		rewinds, clones = rewinds+strings.Count(text, rewoundMessage), clones+strings.Count(text, clonedMessage)
+		for line := range strings.Lines(text) {
+			if explains == nil || !explains.MatchString(line) {
+				unexplained.WriteString(line)
+			}
+		}
+	}
+	command := exec.Command(r.checkLogs, "/dev/stdin")
+	command.Stdin = strings.NewReader(unexplained.String())
+	if err := execute(command); err != nil {
+		r.alarms = append(r.alarms, fmt.Errorf("during %s: %w", occasion, err))
+	}
+	return rewinds, clones
+}
+
+// strike runs one fault, from a whole cluster to a whole cluster. A burst of load ensures that it meets commits in flight.
+func (r *physicalRun) strike(number int, f fault) effect {
+	victim := f.victim(r.cluster)
+	occasion := fmt.Sprintf("fault %d, %s of %v (primary: %v)", number, f.name, victim, r.primary)
+	r.hurry.Store(true)
+	r.sleep(60*time.Millisecond + r.upTo(60*time.Millisecond))
+	r.note("%s", occasion)
+	since := r.history.now()
+	f.strike(r.cluster, victim)
+	r.hurry.Store(false)
+	r.awaitWhole()
+
+	e := effect{Fault: f.name, Pause: r.history.longestPause(since), Duration: time.Duration(r.history.now() - since)}
+	e.Rewinds, e.Clones = r.examineLogs(occasion, f.explains)
+	if e.Clones > 0 && !f.mayClone {
+		r.needlessClones = append(r.needlessClones, fmt.Errorf("a node was cloned after %s", occasion))
+	}
+	r.note("%s ends: %+v", occasion, e)
+	return e
+}
+
+// strikeAll deals the faults from a shuffled deck, so that every kind comes equally often.
+func (r *physicalRun) strikeAll(kinds []fault, count int) {
+	file, err := os.Create(r.output + "/effects.json")
+	r.check(err)
+	defer file.Close()
+	var deck []int
+	for number := 1; number <= count && r.ctx.Err() == nil; number++ {
+		if len(deck) == 0 {
+			deck = r.random.Perm(len(kinds))
+		}
+		e := r.strike(number, kinds[deck[0]])
+		deck = deck[1:]
+		if r.ctx.Err() != nil {
+			fmt.Printf("the run ends with fault %d, %s\n", number, e.Fault)
+			return
+		}
+		r.effects = append(r.effects, e)
+		r.check(json.NewEncoder(file).Encode(e))
+	}
+}
+
+func (r *physicalRun) report(claim, detail string, err error) {
+	if detail != "" {
+		claim += " (" + detail + ")"
+	}
+	if err != nil {
+		r.failed++
+		fmt.Printf("not ok - %s: %v\n", claim, err)
+		return
+	}
+	r.passed++
+	fmt.Printf("ok - %s\n", claim)
+}
+
+// judgeAll checks the histories even if the cluster is broken, but then without the last reads.
+func (r *physicalRun) judgeAll() {
+	if r.ctx.Err() == nil {
+		stuck := time.AfterFunc(5*recoveryPatience, func() { r.fail(errors.New("the final checks are stuck")) })
+		r.report("all lists and keys can be read", "", r.readEverything())
+		r.report("pg_amcheck finds nothing on any node", "", r.checkStructures())
+		detail, err := r.compareTables()
+		r.report("all nodes have equal tables", detail, err)
+		stuck.Stop()
+	}
+	r.report("the cluster recovers from every fault by itself", fmt.Sprintf("%d faults", len(r.effects)), context.Cause(r.ctx))
+	r.kill(r.nodes...)
+	r.examineLogs("the final checks", nil)
+	r.report("no ordinary fault needs a clone", "", errors.Join(r.needlessClones...))
+	r.report("the logs have no unexplained alarm", "", errors.Join(r.alarms...))
+	detail, err := r.judgeTransactions(len(r.effects))
+	r.report("transactions are strictly serializable", detail, err)
+	detail, err = r.judgeKeys(len(r.effects), r.output+"/keys.html")
+	r.report("keys are linearizable", detail, err)
+}
+
+func (r *physicalRun) run(kinds []fault, count int) {
+	r.form()
+	// The first clones prove that the message is still recognized.
+	if _, clones := r.examineLogs("the setup", nil); clones < len(r.nodes)-1 {
+		r.fail(fmt.Errorf("the logs report %d clones of the seed", clones))
+	}
+	stop := r.startLoad()
+	r.awaitWhole()
+	r.strikeAll(kinds, count)
+	stop()
+	printEffects(r.effects)
+	r.judgeAll()
+	if r.failed > 0 {
+		fmt.Printf("The logs are in %s\n", r.output)
+	}
+	fmt.Printf("%d passed, %d failed\n", r.passed, r.failed)
+}
+
+// selectFaults takes names that are separated by spaces, or none for all faults.
+func selectFaults(names string) ([]fault, error) {
+	var selected []fault
+	for name := range strings.FieldsSeq(names) {
+		i := slices.IndexFunc(faults, func(f fault) bool { return f.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("unknown fault %q; test/histories/faults.go lists them", name)
+		}
+		selected = append(selected, faults[i])
+	}
+	if selected == nil {
+		return faults, nil
+	}
+	return selected, nil
+}
+
+func runPhysical(arguments []string) error {
+	r, place := &physicalRun{cluster: &cluster{history: &history{begun: time.Now()}}}, &site{}
+	flags := flag.NewFlagSet("physical", flag.ExitOnError)
+	flags.StringVar(&place.base, "base", "", "the directory for the disks")
+	flags.StringVar(&place.root, "root", "", "the servers' root directory")
+	flags.IntVar(&place.uid, "uid", 0, "the servers' user")
+	flags.IntVar(&place.gid, "gid", 0, "the servers' group")
+	flags.StringVar(&r.output, "output", "", "the directory for logs and results")
+	flags.StringVar(&r.checkLogs, "check-logs", "", "the path of tools/check-logs")
+	flags.BoolVar(&r.tls, "tls", false, "encrypt all connections")
+	nodes, count := flags.Int("nodes", 3, "the number of nodes"), flags.Int("faults", 0, "the number of faults")
+	seed, only := flags.Uint64("seed", 0, "selects the faults"), flags.String("only", "", "the kinds of faults")
+	_ = flags.Parse(arguments)
+	if os.Getpid() != 1 {
+		return errors.New("this changes routes and mounts, so it runs only in the namespaces that test/histories/physical creates")
+	}
+	kinds, err := selectFaults(*only)
+	if err = errors.Join(err, checkJudge(), checkListJudge()); err != nil {
+		return err
+	}
+	r.ctx, r.fail = context.WithCancelCause(context.Background())
+	r.random = rand.New(rand.NewPCG(*seed, 0))
+	if r.journal, err = os.Create(r.output + "/faults.log"); err != nil {
+		return err
+	}
+	for number := 1; number <= *nodes; number++ {
+		n := &node{machine: machine{place, number}, id: number, log: &serverLog{}}
+		if n.log.file, err = os.Create(fmt.Sprintf("%s/%v.log", r.output, n)); err != nil {
+			return err
+		}
+		r.nodes = append(r.nodes, n)
+	}
+	if r.run(kinds, *count); r.failed > 0 {
+		os.Exit(1)
+	}
+	return nil
+}
