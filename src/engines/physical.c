@@ -9,13 +9,15 @@
 #include "engines/physical/commit.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
+#include "engines/physical/rejoin.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/statements.h"
 #include "engines/physical/switchover.h"
 
 /* ---------------------------------------------------------------- the store */
 
-const TableEngine physical_engine = {.replay_error = physical_read_trouble};
+const TableEngine physical_engine = {.await_wal = physical_await_quorum,
+									 .replay_error = physical_read_trouble};
 
 const Controller physical_controller = {
 	.begin = board_begin,
@@ -27,6 +29,7 @@ const Controller physical_controller = {
 	.command_is_done = board_command_is_done,
 	.adjust_plan = board_adjust_plan,
 	.permits = board_permits,
+	.applied_slot = board_applied_slot,
 	.read_term = board_read_term,
 };
 
@@ -37,6 +40,7 @@ static void start_server(void)
 	postmaster_start();
 	receiver_install();
 	physical_wrap_redo();
+	rejoin_wrap_redo();
 }
 
 static Size shmem_size(void)

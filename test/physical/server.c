@@ -14,8 +14,8 @@ void server_describe(const struct node *node)
 	struct wal_position floor = place >= 0 ? world.control.nodes[place].floor : (struct wal_position){0};
 
 	trace(node,
-		  "is %s, place %d: system %" PRIu64 ", history %u, WAL %u/%" PRIu64
-		  ", needed %" PRIu64 ", floor %u/%" PRIu64 ", noted %" PRIu64 ", excused %" PRIu64,
+		  "is %s, place %d: system %" PRIu64 ", history %u, WAL %u/%" PRIu64 ", needed %" PRIu64
+		  ", floor %u/%" PRIu64 ", noted %" PRIu64 ", excused %" PRIu64,
 		  node->server.life != 0 ? state_names[node->server.steward.state] : "down", place, data->system_id,
 		  data->newest_timeline, data->flushed->position.timeline, lsn_of(data->flushed),
 		  lsn_of(data->needed), floor.timeline, floor.lsn, node->notes.acknowledged.lsn,

@@ -7,6 +7,7 @@
 #include "utils/builtins.h"
 
 #include "engines/physical/board.h"
+#include "engines/physical/node_file.h"
 #include "paxos/control.h"
 #include "store/catalog/policy_rows.h"
 #include "store/shared/primary_board.h"
@@ -134,6 +135,11 @@ char *physical_read_trouble(void)
 	sentence = pstrdup(physical_board->trouble);
 	LWLockRelease(primary_board->lock);
 	return sentence;
+}
+
+uint64 board_applied_slot(void)
+{
+	return node_file->applied_slot;
 }
 
 uint32 board_read_term(uint64 *term)

@@ -13,10 +13,8 @@
 #include "access/xlog_internal.h"
 #include "access/xloginsert.h"
 #include "catalog/pg_control.h"
-#include "commands/tablespace.h"
-#include "common/file_perm.h"
 #include "miscadmin.h"
-#include "postmaster/autovacuum.h"
+#include "replication/logicalworker.h"
 #include "storage/ipc.h"
 #include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
@@ -147,10 +145,9 @@ static XLogRecPtr log_ticket(char kind, uint64 number)
 }
 
 /* Nothing has happened yet, so this wait needs no shield. */
-void physical_mark(uint64 mark)
+void physical_await_quorum(uint64 end)
 {
 	uint64 deadline = request_deadline();
-	XLogRecPtr end = log_ticket(TICKET_MARK, mark);
 
 	XLogFlush(end);
 	while (senders_quorum_lsn() < end)
@@ -163,8 +160,12 @@ void physical_mark(uint64 mark)
 	}
 }
 
+void physical_mark(uint64 mark)
+{
+	physical_await_quorum(log_ticket(TICKET_MARK, mark));
+}
+
 static void (*next_xlog_redo)(XLogReaderState *record);
-static void (*next_tablespace_redo)(XLogReaderState *record);
 
 static void redo_xlog(XLogReaderState *record)
 {
@@ -180,23 +181,11 @@ static void redo_xlog(XLogReaderState *record)
 		ticket_note_attempt(get_u64(data + 2), get_u32(data + 10), XLogRecGetXid(record));
 }
 
-/* Otherwise CREATE TABLESPACE would stop every standby that lacks the directory, and with them all commits. */
-static void redo_tablespace(XLogReaderState *record)
-{
-	char *location = ((xl_tblspc_create_rec *) XLogRecGetData(record))->ts_path;
-
-	if ((XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_TBLSPC_CREATE && location[0] == '/')
-		(void) pg_mkdir_p(pstrdup(location), pg_dir_create_mode);
-	next_tablespace_redo(record);
-}
-
 /* A resource manager of our own would make the WAL unreadable for a server without the extension. */
 void physical_wrap_redo(void)
 {
 	next_xlog_redo = RmgrTable[RM_XLOG_ID].rm_redo;
 	RmgrTable[RM_XLOG_ID].rm_redo = redo_xlog;
-	next_tablespace_redo = RmgrTable[RM_TBLSPC_ID].rm_redo;
-	RmgrTable[RM_TBLSPC_ID].rm_redo = redo_tablespace;
 }
 
 /* ---------------------------------------------------------------- transactions */
@@ -218,6 +207,11 @@ void physical_check_commit(XactEvent event)
 	if (!has_written(event) || physical_commits_locally() || RecoveryInProgress())
 		return;
 	(void) term_begin_write("commit");
+	/* Such a worker would later finish the transaction without passing any hook, and so without the shield. */
+	if (event == XACT_EVENT_PRE_PREPARE && IsLogicalWorker())
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("subscriptions cannot use two-phase commit in physical mode"),
+						errhint("Create the subscription without the option two_phase.")));
 	if (paxoskv_transaction_id[0] != '\0')
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("paxoskv.transaction_id is not supported in physical mode"),

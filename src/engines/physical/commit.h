@@ -20,7 +20,8 @@ extern void physical_end_transaction(XactEvent event);
 /* Runs COMMIT PREPARED or ROLLBACK PREPARED, which wait for the quorum outside a commit of their own. */
 extern void physical_finish_prepared(RunStatement next, void *argument);
 
-/* See Replicator.mark. */
+/* See TableEngine.await_wal and Replicator.mark. */
+extern void physical_await_quorum(uint64 end);
 extern void physical_mark(uint64 mark);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_COMMIT_H */

@@ -12,6 +12,7 @@
 
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "commands/tablespace.h"
 #include "common/controldata_utils.h"
 #include "common/file_perm.h"
 #include "common/relpath.h"
@@ -30,6 +31,7 @@
 #define INNER_STAGE "pgsql_tmp_stage"
 #define WAL_STAGE XLOGDIR "/" INNER_STAGE
 #define TABLESPACES "pg_tblspc"
+#define DRY_RUNS 2
 
 /* These move as a whole.  The other directories are emptied at each start, except for "global" and pg_wal. */
 static const char *const directories[] = {"base",        "pg_commit_ts", "pg_logical", "pg_multixact",
@@ -129,6 +131,74 @@ static void sync_directories(void)
 	for (size_t i = 0; i < lengthof(changed); i++)
 		if (exists(changed[i]))
 			fsync_fname(changed[i], true);
+}
+
+/* ---------------------------------------------------------------- tablespaces */
+
+/* Whether another server keeps a tablespace in that directory, as when several nodes share a machine. */
+static bool is_taken(const char *location)
+{
+	ListCell *cell;
+
+	foreach (cell, names_in(TABLESPACES))
+	{
+		const char *ours = link_target(join(TABLESPACES, lfirst(cell)));
+
+		if (ours != NULL && strcmp(ours, location) == 0)
+			return false;
+	}
+	return exists(join(location, TABLESPACE_VERSION_DIRECTORY));
+}
+
+/* Returns the primary's tablespaces as "OID path". */
+static bool list_tablespaces(const struct control *control, List **rows)
+{
+	return tunnel_query(control,
+						"SET search_path = pg_catalog; SELECT concat(oid, ' ', path) "
+						"FROM pg_tablespace, pg_tablespace_location(oid) AS path WHERE path LIKE '/%'",
+						rows);
+}
+
+/* Returns where this node keeps one of those, or NULL if it has no place for it.  One that it has already stays where it is. */
+static char *locate(char *row)
+{
+	char *location = link_target(psprintf(TABLESPACES "/%u", atooid(row)));
+	char *path = strchr(row, ' ') + 1;
+
+	return location != NULL ? location : is_taken(path) ? NULL : path;
+}
+
+static void (*next_redo)(XLogReaderState *record);
+
+/* PostgreSQL would stop every standby that lacks the directory, and with them all commits.  One that is taken, it would share. */
+static void redo_tablespace(XLogReaderState *record)
+{
+	xl_tblspc_create_rec *create = (xl_tblspc_create_rec *) XLogRecGetData(record);
+	char *location = create->ts_path;
+
+	if ((XLogRecGetInfo(record) & ~XLR_INFO_MASK) != XLOG_TBLSPC_CREATE || location[0] != '/')
+	{
+		next_redo(record);
+		return;
+	}
+	if ((location = locate(psprintf("%u %s", create->ts_id, location))) == NULL)
+	{
+		location = psprintf("%s.node%d", create->ts_path, paxoskv_node_id);
+		ereport(
+			LOG,
+			(errmsg("paxoskv is creating a tablespace in \"%s\", because another server uses its directory",
+					location)));
+	}
+	make_directory(join(location, TABLESPACE_VERSION_DIRECTORY));
+	make_link(location, psprintf(TABLESPACES "/%u", create->ts_id));
+	fsync_fname(location, true);
+	fsync_fname(TABLESPACES, true);
+}
+
+void rejoin_wrap_redo(void)
+{
+	next_redo = RmgrTable[RM_TBLSPC_ID].rm_redo;
+	RmgrTable[RM_TBLSPC_ID].rm_redo = redo_tablespace;
 }
 
 /* ---------------------------------------------------------------- phases */
@@ -269,15 +339,25 @@ static RejoinPhase rewind_data(void)
 {
 	struct control *control = palloc(sizeof(*control));
 	ControlFileData *file = read_control_file();
+	List *tablespaces;
+	ListCell *cell;
 
 	if (file->state != DB_SHUTDOWNED_IN_RECOVERY ||
-		!control_decode(control, node_file->control, node_file->control_length) || !is_source_ready(control))
+		!control_decode(control, node_file->control, node_file->control_length) ||
+		!is_source_ready(control) || !list_tablespaces(control, &tablespaces))
 		return REJOIN_NONE;
+	/* pg_rewind would link to that server's files, and a discard would then delete them. */
+	foreach (cell, tablespaces)
+		if ((node_file->cannot_rewind = locate(lfirst(cell)) == NULL))
+			return REJOIN_NONE;
 	remove_stage();
 	enter(REJOIN_UNDO);
 	stage_data(file);
-	if (!run_pg_rewind(control, true))
+	/* A lost connection alone must not cost a clone. */
+	for (int failures = 0; !run_pg_rewind(control, true);)
 	{
+		if (++failures < DRY_RUNS)
+			continue;
 		node_file->cannot_rewind = is_source_ready(control);
 		return REJOIN_UNDO;
 	}
@@ -294,13 +374,14 @@ static RejoinPhase rewind_data(void)
 /* The server cannot run on half-rewound data, but its vote may be needed before there is a primary to clone.  So it gets an empty database. */
 static RejoinPhase discard_data(void)
 {
+	/* The postmaster checks the settings against the size of the WAL segments. */
+	List *words = list_make5("initdb", "--no-locale", "--auth=reject", "--pgdata=" STAGE,
+							 psprintf("--wal-segsize=%u", read_control_file()->xlog_seg_size >> 20));
+
 	unstage_data();
 	remove_data();
 	remove_stage();
-	if (!tunnel_run(NULL,
-					list_make5("initdb", "--no-locale", "--auth=reject", "--pgdata=" STAGE,
-							   psprintf("--waldir=%s/" WAL_STAGE, DataDir)),
-					NULL))
+	if (!tunnel_run(NULL, lappend(words, psprintf("--waldir=%s/" WAL_STAGE, DataDir)), NULL))
 		ereport(FATAL,
 				(errmsg("paxoskv could not create an empty database in place of the half-rewound one")));
 	node_file->is_disowned = true;
@@ -317,32 +398,20 @@ static void append_escaped(StringInfo option, const char *path)
 		appendStringInfo(option, *path == '=' ? "\\%c" : "%c", *path);
 }
 
-/* Returns the option that stages a tablespace, given as "OID path".  One that this node has already stays where it is here. */
+/* Returns the option that stages a tablespace. */
 static char *map_tablespace(char *row)
 {
 	char *path = strchr(row, ' ') + 1;
-	char *location = link_target(psprintf(TABLESPACES "/%u", atooid(row)));
+	char *location = locate(row);
 	StringInfo option = makeStringInfo();
 
-	if (location == NULL && exists(join(location = path, TABLESPACE_VERSION_DIRECTORY)))
-	{
-		bool is_ours = false;
-		ListCell *cell;
-
-		foreach (cell, names_in(TABLESPACES))
-		{
-			const char *other = link_target(join(TABLESPACES, lfirst(cell)));
-
-			is_ours |= other != NULL && strcmp(other, path) == 0;
-		}
-		if (!is_ours)
-			ereport(FATAL, (errcode(ERRCODE_OBJECT_IN_USE),
-							errmsg("paxoskv cannot clone the tablespace in \"%s\"", path),
-							errdetail("That directory has the files of another server."),
-							errhint("Remove them, or create the symbolic link \"%s/" TABLESPACES
-									"/%u\" to an empty directory.",
-									DataDir, atooid(row))));
-	}
+	if (location == NULL)
+		ereport(FATAL, (errcode(ERRCODE_OBJECT_IN_USE),
+						errmsg("paxoskv cannot clone the tablespace in \"%s\"", path),
+						errdetail("That directory has the files of another server."),
+						errhint("Remove them, or create the symbolic link \"%s/" TABLESPACES
+								"/%u\" to an empty directory.",
+								DataDir, atooid(row))));
 	remove_tree(join(location, INNER_STAGE));
 	appendStringInfoString(option, "--tablespace-mapping=");
 	append_escaped(option, path);
@@ -361,10 +430,7 @@ bool rejoin_stage_clone(const struct control *control)
 	bool is_staged;
 
 	remove_stage();
-	if (!tunnel_query(control,
-					  "SET search_path = pg_catalog; SELECT concat(oid, ' ', path) "
-					  "FROM pg_tablespace, pg_tablespace_location(oid) AS path WHERE path LIKE '/%'",
-					  &tablespaces))
+	if (!list_tablespaces(control, &tablespaces))
 		return false;
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));

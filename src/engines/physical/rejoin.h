@@ -11,6 +11,9 @@
 /* The operator creates this file in the data directory to permit replacing data that is not the cluster's. */
 #define REPLACE_SIGNAL_FILE "paxoskv_replace.signal"
 
+/* In the postmaster: makes replay choose the directories of new tablespaces as a rejoin does. */
+extern void rejoin_wrap_redo(void);
+
 /* A job that stages a copy of the primary, while the server runs. */
 extern bool rejoin_stage_clone(const struct control *control);
 /* For the steward, which then restarts the server. */

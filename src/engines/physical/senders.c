@@ -236,6 +236,8 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 		while (!try_take_entry(term, node_id))
 			pause_or_refuse(term, deadline);
 	}
+	/* pg_rewind is silent while it reads the WAL. */
+	SetConfigOption("idle_session_timeout", "0", PGC_USERSET, PGC_S_OVERRIDE);
 	am_db_walsender = false;
 	become_superuser(port);
 }

@@ -17,6 +17,7 @@
 #include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
+#include "utils/fmgrtab.h"
 #include "utils/lsyscache.h"
 
 #include "engines/physical/board.h"
@@ -30,6 +31,9 @@
 #include "store/shared/settings.h"
 
 #define POLL_MS 10
+
+/* The session has used advisory locks or large objects, so it is no monitor, whatever its privileges. */
+static bool is_application = false;
 
 /* ---------------------------------------------------------------- the gate */
 
@@ -56,7 +60,7 @@ static bool is_exempt(const PlannedStmt *plan)
 {
 	ListCell *cell;
 
-	if (plan == NULL || plan->commandType != CMD_SELECT || plan->hasModifyingCTE ||
+	if (is_application || plan == NULL || plan->commandType != CMD_SELECT || plan->hasModifyingCTE ||
 		pg_atomic_read_u32(&primary_own_backend()->routed_pid) == (uint32) MyProcPid ||
 		!has_privs_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
 		return false;
@@ -200,14 +204,25 @@ static void check_function(Oid function)
 	pfree(name);
 }
 
+static bool is_applications_function(Oid function)
+{
+	uint16 index =
+		function <= fmgr_last_builtin_oid ? fmgr_builtin_oid_index[function] : InvalidOidBuiltinMapping;
+	const char *name = index != InvalidOidBuiltinMapping ? fmgr_builtins[index].funcName : "";
+
+	return strstr(name, "_advisory_") != NULL || strncmp(name, "be_lo", strlen("be_lo")) == 0;
+}
+
 void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
 	if (access != OAT_FUNCTION_EXECUTE)
 		return;
 	if (object >= FirstNormalObjectId)
 		check_function(object);
-	/* A fast-path call, as for a large object, is no statement. */
-	if (debug_query_string == NULL && statement_nesting == 0 && MyBackendType == B_BACKEND &&
-		is_subject_to_gate())
+	/* These need no table, and with the fast path not even a statement. */
+	else if (is_applications_function(object) && is_subject_to_gate())
+	{
+		is_application = true;
 		pass_gate(NULL);
+	}
 }

@@ -128,6 +128,12 @@ static void describe_standby(StewardWorker *worker)
 		receiver_fence();
 	watch_clone(worker);
 	facts->clone = worker->clone;
+	/* U20: the operator can withdraw the order until the clone is installed. */
+	if (worker->steward.stock.is_replaceable && !node_file->is_disowned &&
+		access(REPLACE_SIGNAL_FILE, F_OK) != 0)
+		facts->clone = JOB_FAILED;
+	if (facts->is_streaming && node_file->cannot_rewind)
+		node_file->cannot_rewind = false;
 }
 
 /* U11: the flushed position is read last, so that it covers whatever a sender that is gone has had acknowledged. */
@@ -156,6 +162,7 @@ static void describe_primary(StewardWorker *worker)
 		worker->sampled_lsn = worker_wal_end();
 	}
 	facts->applied_slot = worker->flushed_slot;
+	node_file->applied_slot = Max(node_file->applied_slot, worker->sampled_slot);
 	facts->has_commits = primary_has_writers();
 	facts->drain = worker->drain;
 	facts->relief = switchover_find_relief(facts);
@@ -189,6 +196,9 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 		describe_standby(worker);
 	else
 		describe_primary(worker);
+	/* U19: a former primary's last checkpoint may be after the fork, and its rewind needs the WAL from the one before. */
+	if (!steward_has_joined_term(&worker->steward, facts))
+		facts->keep_lsn = 0;
 }
 
 /* Positions that an earlier cluster has left in the file would mean nothing in this one. */
@@ -197,7 +207,7 @@ static void adopt_node_file(const struct control *control)
 	if (paxos_id_equal(&node_file->cluster_id, &control->config.cluster_id))
 		return;
 	node_file->acknowledged = node_file->excused = (struct wal_position){0};
-	node_file->term = 0;
+	node_file->term = node_file->applied_slot = 0;
 	node_file->cluster_id = control->config.cluster_id;
 }
 
@@ -353,8 +363,10 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 	const struct control *control = worker->facts.control;
 	bool has_joined = steward_has_joined_term(&worker->steward, &worker->facts);
 	int primary = control_place(control, control->primary_id);
-	TermView view = {
-		.term = control->term, .primary_id = control->primary_id, .alive = control->renewal_slot, .timeout_ms = control->renewal.timeout_ms};
+	TermView view = {.term = control->term,
+					 .primary_id = control->primary_id,
+					 .alive = control->renewal_slot,
+					 .timeout_ms = control->renewal.timeout_ms};
 
 	if (primary < 0 || !(has_joined || (worker->steward.state == STEWARD_DEPOSED && control->is_established)))
 		return;

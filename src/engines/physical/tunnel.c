@@ -28,13 +28,12 @@
 
 #define SOCKET_FILE NODE_DIRECTORY "/.s.PGSQL.5432"
 #define LOCK_FILE NODE_DIRECTORY "/lock"
-#define LOGIN_TIMEOUT_MS 5000
-/* Keepalives do not reveal a server that hangs.  A checkpoint is silent too, but a retry finds most of its work done. */
-#define SILENCE_TIMEOUT_MS 60000
+/* Keepalives do not reveal a server that hangs.  But a long checkpoint is silent too, so another login has to decide. */
+#define SILENCE_TIMEOUT_MS 10000
 #define POLL_MS 20
 #define BUFFER_BYTES (128 * 1024)
 
-static int timeout_ms;
+static const struct control *source; /* NULL during a login or a probe */
 
 /* ---------------------------------------------------------------- processes */
 
@@ -99,17 +98,32 @@ pg_noreturn static void execute(List *words)
 			variables = lappend(variables, *variable);
 	arguments[0] =
 		psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, arguments[0]);
+	/* Errors go to the server log, but initdb's advice would mislead there. */
+	(void) dup2(open(DEVNULL, O_WRONLY), STDOUT_FILENO);
 	(void) execve(arguments[0], arguments, tunnel_make_arguments(variables));
 	ereport(FATAL, (errcode_for_file_access(), errmsg("could not execute \"%s\": %m", arguments[0])));
 }
 
 /* ---------------------------------------------------------------- the primary */
 
+static bool is_source_alive(void)
+{
+	const struct control *control = source;
+	List *values;
+	bool is_alive = control != NULL && tunnel_query(control, "", &values);
+
+	source = control;
+	return is_alive;
+}
+
 static bool await(Link *link)
 {
 	struct pollfd socket = {link->socket, link->awaited == WL_SOCKET_READABLE ? POLLIN : POLLOUT, 0};
 
-	return poll(&socket, 1, timeout_ms) != 0 || link_fail(link, "That node did not answer.");
+	while (poll(&socket, 1, SILENCE_TIMEOUT_MS) == 0)
+		if (!is_source_alive())
+			return link_fail(link, "That node did not answer.");
+	return true;
 }
 
 static bool report_failure(const struct control *control, const Link *link)
@@ -123,13 +137,9 @@ static bool report_failure(const struct control *control, const Link *link)
 
 static bool log_in(const struct control *control, Link *link, bool is_replication)
 {
-	bool is_admitted;
-
 	*link = (Link){.await = await};
-	timeout_ms = LOGIN_TIMEOUT_MS;
-	is_admitted = senders_dial(link, control, NULL, is_replication);
-	timeout_ms = SILENCE_TIMEOUT_MS;
-	return is_admitted || report_failure(control, link);
+	source = NULL;
+	return senders_dial(link, control, NULL, is_replication) || report_failure(control, link);
 }
 
 bool tunnel_query(const struct control *control, const char *sql, List **values)
@@ -140,8 +150,9 @@ bool tunnel_query(const struct control *control, const char *sql, List **values)
 	*values = NIL;
 	if (!log_in(control, &link, false))
 		return false;
-	is_good = senders_read_reply(&link, NULL) == REPLY_READY_FOR_QUERY &&
-			  link_send(&link, 'Q', sql, (int) strlen(sql) + 1) &&
+	is_good = senders_read_reply(&link, NULL) == REPLY_READY_FOR_QUERY;
+	source = sql[0] != '\0' ? control : NULL;
+	is_good = is_good && link_send(&link, 'Q', sql, (int) strlen(sql) + 1) &&
 			  senders_read_reply(&link, &(Reply){.values = values}) == REPLY_READY_FOR_QUERY;
 	if (is_good)
 		(void) link_send(&link, 'X', "", 0);
@@ -175,19 +186,19 @@ static bool read_startup_packet(int client)
 pg_noreturn static void serve(const struct control *control, int client, pid_t program, const char *enough)
 {
 	static char bytes[BUFFER_BYTES];
-	bool is_awaiting = false; /* the program has sent something, and has had no answer yet */
 	Link link;
 
 	if (!log_in(control, &link, read_startup_packet(client)))
 		_exit(1);
+	source = control;
 	for (;;)
 	{
 		struct pollfd sockets[] = {{client, POLLIN, 0}, {link.socket, POLLIN, 0}};
 		ssize_t n;
 
 		while ((n = link_read(&link, bytes, sizeof(bytes))) > 0 && write_all(client, bytes, n))
-			is_awaiting = false;
-		if (n != 0 || (poll(sockets, lengthof(sockets), SILENCE_TIMEOUT_MS) == 0 && is_awaiting))
+			continue;
+		if (n != 0 || (poll(sockets, lengthof(sockets), SILENCE_TIMEOUT_MS) == 0 && !is_source_alive()))
 			_exit(0);
 		if (sockets[0].revents == 0)
 			continue;
@@ -196,7 +207,6 @@ pg_noreturn static void serve(const struct control *control, int client, pid_t p
 			(void) kill(program, SIGUSR1);
 		else if (n <= 0 || !link_send_bytes(&link, bytes, (size_t) n))
 			_exit(0);
-		is_awaiting = true;
 	}
 }
 

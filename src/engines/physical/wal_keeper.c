@@ -174,5 +174,7 @@ void paxoskv_wal_keeper_main(Datum argument)
 	static WalKeeper keeper;
 
 	worker_start(NULL);
+	/* Releasing a slot changes the process's entry in the ProcArray, so it has to have one. */
+	InitProcessPhase2();
 	worker_loop(take_turn, &keeper);
 }

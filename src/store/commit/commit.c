@@ -176,7 +176,11 @@ static bool take_and_check(WriteSet *change, CommitAddition add_writes)
 	local_effects_check();
 	/* A key may carry a number from nextval(), which a crash must not hand out again.  A rollback flushes no WAL. */
 	if (change->n_rows == 0 && TransactionIdIsValid(GetTopTransactionIdIfAny()))
+	{
 		XLogFlush(XactLastRecEnd);
+		foreach_engine (engine, await_wal)
+			engine->await_wal(XactLastRecEnd);
+	}
 	if (change->n_operations > 0)
 		serializable_before_submit(true);
 	return false;

@@ -44,14 +44,16 @@ static bool table_holds_what_is_missing(ConsensusWorker *consensus, uint64 appli
 {
 	const struct paxos_holes *holes = &consensus->state.paxos.holes;
 
-	return holes->n > 0 && holes->at[holes->n - 1].last <= applied;
+	return holes->n > 0 &&
+		   holes->at[holes->n - 1].last <= (controller != NULL ? control_saved(consensus) : applied);
 }
 
 /* D6: a cluster of one cuts off what is doubtful, unless the database has applied it; others are healed by peers. */
 void damage_settle(ConsensusWorker *consensus)
 {
 	const struct paxos_damage *damage = &consensus->state.paxos.damage;
-	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 applied =
+		controller != NULL ? controller->applied_slot() : pg_atomic_read_u64(&paxos_shared->applied_slot);
 	uint64 end = consensus->state.paxos.end;
 	struct plog_error error;
 	char detail[384];

@@ -165,6 +165,9 @@ typedef struct TableEngine
 	/* Whether the active snapshot shows that the table was changed after that slot, or dropped. */
 	bool (*has_changed)(Oid table, uint64 slot);
 
+	/* For an engine that replicates the WAL: waits until no failover can lose it through that position, or raises an error. */
+	void (*await_wal)(uint64 lsn);
+
 	/* ---- Protection */
 
 	/* Whether the engine replicates this relation, which is outside "schema". */

@@ -86,6 +86,31 @@ for my $phase (qw(staged moving))
 	is_whole($id, 'clone', "a node whose clone was killed in phase \"$phase\" rejoins");
 }
 
+# ---------------------------------------------------------------- a new tablespace on a shared machine
+
+{
+	my $path = $cluster->node(1)->basedir . '/shared';
+	make_path($path);
+	my $primary = $cluster->change("CREATE TABLESPACE shared LOCATION '$path'; CREATE TABLE small TABLESPACE shared AS SELECT 7 AS n");
+	my $where = "SELECT pg_tablespace_location(oid), (TABLE small) FROM pg_tablespace WHERE spcname = 'shared'";
+	is($cluster->query($_, $where), "$path.node$_|7", "node $_ replays a tablespace into a directory of its own") for $cluster->standbys;
+}
+
+# ---------------------------------------------------------------- an order is withdrawn
+
+{
+	my ($id) = $cluster->standbys;
+	my $primary = $cluster->primary;
+	my $checkpointer = $cluster->query($primary, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'");
+	$cluster->freeze_asleep($primary, $checkpointer);
+	$cluster->rejoins($id);
+	$cluster->permit_replacing($id);
+	$cluster->wait_for_log($id, qr/is cloning the primary/);
+	unlink $cluster->node($id)->data_dir . '/paxoskv_replace.signal';
+	$cluster->resume($primary);
+	is_whole($id, '', 'a node keeps its data if the order is withdrawn during the clone');
+}
+
 # ---------------------------------------------------------------- a stop wins
 
 {

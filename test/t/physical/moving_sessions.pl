@@ -40,6 +40,7 @@ is($cluster->query($cluster->primary, 'SELECT bool_and(ssl) FROM pg_stat_ssl JOI
 $cluster->start(1);
 $cluster->settle;
 $cluster->transfer(1);
+$cluster->settle;
 $cluster->survives_pgbench(
 	'in two switchovers', [ '3 -M prepared', '3 -M simple' ],
 	sub { $cluster->settle; $cluster->transfer(2) },

@@ -81,7 +81,7 @@ $cluster->stop($primary);
 like(outcome($writer), qr/^ended/, 'a fast shutdown ends without acknowledging the commit');
 $cluster->start($primary);
 like($cluster->try($primary, "SET paxoskv.commit_timeout = '200ms'; $_")->{err}, qr/53000: .*cannot tell whether its data/, "the restarted server refuses $_")
-  for $count, 'COPY t TO STDOUT', 'DO $$ BEGIN PERFORM FROM t; END $$';
+  for $count, 'COPY t TO STDOUT', 'DO $$ BEGIN PERFORM FROM t; END $$', 'SELECT pg_try_advisory_lock(1)', 'SELECT lo_get(1)';
 is($cluster->status($primary, 'quorum'), 'f', '... but can be monitored');
 $cluster->resume($_) for $cluster->ids;
 

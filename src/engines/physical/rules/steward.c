@@ -11,6 +11,8 @@
 #define SUCCESSOR_GRACE_MS 1000
 /* Before it resigns or restarts, a primary gives its last commits and replies this long. */
 #define LINGER_MS 300
+/* How long a rewind waits for other nodes to establish the term, which they may need a rewind for too. */
+#define REWIND_GRACE_TIMEOUTS 5
 #define CLONE_PAUSE_MIN_MS 500
 #define CLONE_PAUSE_MAX_MS 30000
 #define RELIEF_PAUSE_MS 10000
@@ -72,7 +74,8 @@ static bool has_unused_timeline(const struct wal_stock *stock, const struct cont
 static bool had_more_wal(const struct wal_stock *stock, const struct steward_facts *facts)
 {
 	int place = control_place(facts->control, facts->node_id);
-	struct wal_position end = steward_is_foreign(stock, facts->control) ? (struct wal_position){0} : stock->replayed;
+	struct wal_position end =
+		steward_is_foreign(stock, facts->control) ? (struct wal_position){0} : stock->replayed;
 	struct wal_position had;
 
 	if (place < 0)
@@ -126,8 +129,7 @@ static bool must_forget(const struct turn *t)
 
 	return has_unused_timeline(stock, t->control) &&
 		   !(has_other_primary(t) && stock->newest_timeline == t->control->term &&
-			 t->facts->verdict == VERDICT_NONE &&
-			 !had_more_wal(stock, t->facts));
+			 t->facts->verdict == VERDICT_NONE && !had_more_wal(stock, t->facts));
 }
 
 /* U6: an earlier life may already have written on this timeline. */
@@ -165,10 +167,19 @@ static bool should_clone(const struct turn *t)
 		   t->facts->now_ms >= t->steward->clone_due_ms;
 }
 
+/* A failed rewind costs the data.  Until the term is established, that may be one of only two copies of a commit. */
+static bool may_risk_data(const struct turn *t)
+{
+	return t->control->is_established ||
+		   !voters_have_majority(t->control->next_voters, t->facts->live & ~(1u << t->place)) ||
+		   has_lasted(t, t->steward->term_ms, (uint64_t) REWIND_GRACE_TIMEOUTS * t->facts->timeout_ms);
+}
+
+/* pg_rewind copies the primary's WAL before it removes any file. */
 static bool should_rewind(const struct turn *t)
 {
 	return has_other_primary(t) && !needs_clone(t) && t->facts->verdict == VERDICT_DIVERGED &&
-		   is_floor_published(t);
+		   !t->facts->is_unfit && may_risk_data(t) && is_floor_published(t);
 }
 
 static bool should_follow(const struct turn *t)
@@ -487,7 +498,8 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 		return;
 	}
 	report->flags |= REPORT_VOTES;
-	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent && t->facts->has_log)
+	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent &&
+		t->facts->has_log)
 		report->flags |= REPORT_IS_CANDIDATE;
 }
 

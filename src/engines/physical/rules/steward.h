@@ -34,9 +34,9 @@ enum steward_state
 enum steward_action
 {
 	ACTION_NONE,
-	ACTION_FENCE,  /* stop the WAL receiver, and let nothing delay replay */
+	ACTION_FENCE, /* stop the WAL receiver, and let nothing delay replay */
 	ACTION_FOLLOW, /* let the parked receiver connect once, with the stock's "needed" as this node's position */
-	ACTION_CLONE,  /* begin to stage a copy of the primary */
+	ACTION_CLONE,      /* begin to stage a copy of the primary */
 	ACTION_STOP_CLONE, /* give that up */
 	ACTION_PROMOTE,    /* end recovery, on the term's timeline */
 	ACTION_RECOUNT,    /* admit no WAL sender, terminate all that there are, and end any drain */
@@ -59,7 +59,7 @@ struct wal_stock
 {
 	uint64_t system_id;
 	struct wal_position replayed;
-	struct wal_position needed;       /* the data files may have changes up to here; at least "replayed" (U8) */
+	struct wal_position needed; /* the data files may have changes up to here; at least "replayed" (U8) */
 	struct wal_position acknowledged; /* the last position that this server is known to have acknowledged */
 	struct wal_position excused;      /* its floor when its last rewind began */
 	uint32_t newest_timeline;         /* of its history files */
