@@ -68,6 +68,18 @@ sub create_extension
 	return $self->{keeps_data} ? undef : $self->permit_replacing($id);
 }
 
+# A server may restart itself before it has accepted any connection.
+sub start
+{
+	my ($self, @ids) = @_;
+	$self->node($_)->launch for @ids;
+	for my $id (@ids)
+	{
+		$self->wait_for("node $id to accept connections", sub { $self->try($id, 'SELECT 1')->{ok} });
+	}
+	return;
+}
+
 # A server that restarts itself has no postmaster.pid for a moment.
 sub is_up { my ($self, $id) = @_; return $self->pids($id) > 0; }
 

@@ -67,7 +67,7 @@ sub kill_in_phase
 	$node->adjust_conf('postgresql.auto.conf', 'paxoskv.suspend_at', undef);
 	$cluster->change('UPDATE big SET n = n + 1 WHERE n % 100 = 0 OR n = 0; INSERT INTO big VALUES (1)');
 	$sum = $cluster->query($cluster->primary, 'SELECT sum(n) FROM big');
-	return $node->launch;
+	return $cluster->start($id);
 }
 
 for my $case ([ ordered => 'rewind' ], [ undo => 'rewind' ], [ tainted => 'discard clone' ], [ moving => 'rewind' ])
@@ -123,7 +123,7 @@ for my $phase (qw(staged moving))
 	$cluster->stop($id);
 	ok($cluster->wait_for('all processes to end', sub { !$cluster->is_up($id) }), 'a server can be stopped during a rewind');
 	$node->adjust_conf('postgresql.auto.conf', 'paxoskv.suspend_at', undef);
-	$node->launch;
+	$cluster->start($id);
 	is_whole($id, 'rewind', '... and rejoins later');
 }
 
