@@ -33,6 +33,7 @@ typedef struct NodeFile
 	uint64 term;                /* the last one whose WAL the node may have written or received, or 0 */
 	volatile struct wal_position acknowledged;
 	struct wal_position excused;
+	uint32 n_rewinds; /* how many were ordered since the node last streamed */
 	bool cannot_rewind;
 	bool is_disowned; /* the data counts as foreign, and may be replaced */
 

@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include <signal.h>
+
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
@@ -34,6 +36,7 @@
 
 #define RETRY_MIN_MS 10
 #define RETRY_MAX_MS 1000
+#define CANCEL_GRACE_MS 300
 /* A type byte and a length. */
 #define HEADER_BYTES 5
 /* The messages of the streaming replication protocol.  Two of them are followed by a position that matters here. */
@@ -437,19 +440,40 @@ static bool is_of_class(uint32 event, uint32 class)
 	return event >> 24 == class >> 24;
 }
 
-/* U4: an election must not wait for max_standby_streaming_delay.  Relays are in no transaction, so they are spared. */
-static void cancel_readers_in_the_way(void)
+static bool is_replay_blocked(void)
 {
 	for (int i = MaxBackends; i < MaxBackends + NUM_AUXILIARY_PROCS; i++)
 	{
 		uint32 event = wait_event_of(i);
 
-		if (event != WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT && !is_of_class(event, PG_WAIT_LOCK) &&
-			!is_of_class(event, PG_WAIT_BUFFERPIN))
-			continue;
-		for (VirtualTransactionId *reader = GetConflictingVirtualXIDs(InvalidTransactionId, InvalidOid);
-			 VirtualTransactionIdIsValid(*reader); reader++)
-			(void) CancelVirtualTransaction(*reader, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT);
+		if (event == WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
+			event == WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE || is_of_class(event, PG_WAIT_LOCK) ||
+			is_of_class(event, PG_WAIT_BUFFERPIN))
+			return true;
+	}
+	return false;
+}
+
+/* Relays are in no transaction, so they are spared.  A reader that is waiting for its client ignores a cancel request. */
+void receiver_clear_way(void)
+{
+	static XLogRecPtr blocked_lsn = InvalidXLogRecPtr;
+	static uint64 blocked_ms = 0;
+	XLogRecPtr lsn = GetXLogReplayRecPtr(NULL);
+
+	SetRecoveryPause(false);
+	if (!is_replay_blocked())
+		return;
+	if (lsn != blocked_lsn)
+		blocked_ms = clock_ms();
+	blocked_lsn = lsn;
+	for (VirtualTransactionId *reader = GetConflictingVirtualXIDs(InvalidTransactionId, InvalidOid);
+		 VirtualTransactionIdIsValid(*reader); reader++)
+	{
+		pid_t pid = CancelVirtualTransaction(*reader, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT);
+
+		if (pid != 0 && clock_ms() > blocked_ms + CANCEL_GRACE_MS)
+			(void) kill(pid, SIGTERM);
 	}
 }
 
@@ -463,8 +487,7 @@ void receiver_fence(void)
 	procno = board->procno;
 	SpinLockRelease(&board->mutex);
 	shmem_wake_proc(procno);
-	SetRecoveryPause(false);
-	cancel_readers_in_the_way();
+	receiver_clear_way();
 }
 
 void receiver_follow(uint64 term, struct wal_position reach)

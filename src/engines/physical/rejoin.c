@@ -154,7 +154,7 @@ static bool is_taken(const char *location)
 static bool list_tablespaces(const struct control *control, List **rows)
 {
 	return tunnel_query(control,
-						"SET search_path = pg_catalog; SELECT concat(oid, ' ', path) "
+						"SELECT concat(oid, ' ', path) "
 						"FROM pg_tablespace, pg_tablespace_location(oid) AS path WHERE path LIKE '/%'",
 						rows);
 }
@@ -319,7 +319,7 @@ static bool is_source_ready(const struct control *control)
 {
 	List *values;
 
-	return tunnel_query(control, "SELECT timeline_id FROM pg_catalog.pg_control_checkpoint()", &values) &&
+	return tunnel_query(control, "SELECT timeline_id FROM pg_control_checkpoint()", &values) &&
 		   (!COMPAT_REWIND_GOES_BY_CHECKPOINT || strtoul(linitial(values), NULL, 10) == control->term ||
 			tunnel_query(control, "CHECKPOINT", &values));
 }
@@ -332,6 +332,22 @@ static bool run_pg_rewind(const struct control *control, bool is_dry_run)
 
 	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words,
 					  is_dry_run ? "pg_ls_dir" : NULL);
+}
+
+/* pg_rewind would only fail on a stray file of another owner when it has already changed the data. */
+static bool is_source_readable(const struct control *control)
+{
+	List *values;
+
+	return tunnel_query(
+		control,
+		"WITH RECURSIVE files (path, is_directory, size) AS (SELECT '.', true, 0::bigint UNION ALL "
+		"SELECT concat(path, '/', name), isdir, status.size FROM files, "
+		"pg_ls_dir(CASE WHEN is_directory THEN path END, true, false) AS name, "
+		"pg_stat_file(concat(path, '/', name), true) AS status WHERE name !~ "
+		"'^(base|pg_tblspc|pgsql_tmp.*)$') "
+		"SELECT count(pg_read_binary_file(path, 0, 1, true)) FROM files WHERE NOT is_directory AND size > 0",
+		&values);
 }
 
 /* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
@@ -354,7 +370,7 @@ static RejoinPhase rewind_data(void)
 	enter(REJOIN_UNDO);
 	stage_data(file);
 	/* A lost connection alone must not cost a clone. */
-	for (int failures = 0; !run_pg_rewind(control, true);)
+	for (int failures = 0; !is_source_readable(control) || !run_pg_rewind(control, true);)
 	{
 		if (++failures < DRY_RUNS)
 			continue;

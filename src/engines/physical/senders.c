@@ -211,6 +211,19 @@ static void become_superuser(Port *port)
 	table_close(catalog, AccessShareLock);
 }
 
+/* The database's owner need not be a superuser, and its settings must not keep a node from rejoining. */
+static void override_settings(void)
+{
+	static const WorkerSetting settings[] = {{"role", "none"},           {"search_path", "pg_catalog"},
+											 {"event_triggers", "off"},  {"idle_session_timeout", "0"},
+											 {"statement_timeout", "0"}, {"transaction_timeout", "0"},
+											 {"lock_timeout", "0"}};
+
+	for (size_t i = 0; i < lengthof(settings); i++)
+		if (GetConfigOption(settings[i][0], true, false) != NULL)
+			SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
+}
+
 void senders_admit(Port *port, uint32 node_id, const char *request)
 {
 	uint64 deadline = request_deadline();
@@ -236,8 +249,7 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 		while (!try_take_entry(term, node_id))
 			pause_or_refuse(term, deadline);
 	}
-	/* pg_rewind is silent while it reads the WAL. */
-	SetConfigOption("idle_session_timeout", "0", PGC_USERSET, PGC_S_OVERRIDE);
+	override_settings();
 	am_db_walsender = false;
 	become_superuser(port);
 }

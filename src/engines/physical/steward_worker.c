@@ -43,6 +43,9 @@
 /* While the server is between two steady states. */
 #define BUSY_TURN_MS 5
 #define REMINDER_MS 1000
+/* Each rewind ends the node's connections, so one that has not helped is repeated less and less often. */
+#define REWIND_PAUSE_MS UINT64CONST(1000)
+#define REWIND_PAUSES_MAX 30
 /* U12: how long commits without a quorum may hold up a shutdown. */
 #define STOP_MS 3000
 
@@ -52,6 +55,7 @@ typedef struct StewardWorker
 	struct steward_facts facts;
 	struct wal_stock stock;
 	uint64 reminded_ms;
+	uint64 rewind_due_ms;
 	uint64 stopping_ms;    /* since when the server has been shutting down, or 0 */
 	const char *explained; /* the last obstacle that was logged */
 
@@ -132,8 +136,12 @@ static void describe_standby(StewardWorker *worker)
 	if (worker->steward.stock.is_replaceable && !node_file->is_disowned &&
 		access(REPLACE_SIGNAL_FILE, F_OK) != 0)
 		facts->clone = JOB_FAILED;
-	if (facts->is_streaming && node_file->cannot_rewind)
+	if (facts->is_streaming)
+	{
 		node_file->cannot_rewind = false;
+		node_file->n_rewinds = 0;
+	}
+	facts->has_just_rewound = facts->now_ms < worker->rewind_due_ms;
 }
 
 /* U11: the flushed position is read last, so that it covers whatever a sender that is gone has had acknowledged. */
@@ -280,6 +288,7 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 			restart(SIGINT, "to leave a timeline of which it has no WAL");
 		case ACTION_REWIND:
 			node_file->excused = control->nodes[control_place(control, worker->facts.node_id)].floor;
+			node_file->n_rewinds++;
 			rejoin_order_rewind(control, stock->replayed);
 			restart(SIGINT, "to rewind it");
 		case ACTION_INSTALL:
@@ -489,6 +498,9 @@ static long take_turn(void *state, bool has_new_settings)
 		return 0;
 	explain_wait(worker);
 	is_settling = boot_clock_ms() < Max(steward->entered_ms, steward->term_ms) + worker->facts.timeout_ms;
+	/* Relays cannot go on until their node has replayed the fork. */
+	if (steward->state == STEWARD_FOLLOWING && worker->facts.position.timeline != steward->term)
+		receiver_clear_way();
 	/* A sender ignores acknowledgments until it has caught up, and may then have nothing more to send. */
 	if (steward->state == STEWARD_FOLLOWING && worker->facts.is_streaming && is_settling)
 		WalRcvForceReply();
@@ -504,6 +516,7 @@ void paxoskv_steward_main(Datum argument)
 	/* An action may have been left half done. */
 	if (pg_atomic_exchange_u32(&physical_board->has_steward_run, 1) != 0)
 		restart(SIGQUIT, "because its steward has failed");
+	worker.rewind_due_ms = boot_clock_ms() + Min(node_file->n_rewinds, REWIND_PAUSES_MAX) * REWIND_PAUSE_MS;
 	(void) primary_worker_attach(TERM_KEEPER);
 	(void) prctl(PR_SET_CHILD_SUBREAPER, 1);
 	/* The postmaster has removed the link that it had at first. */

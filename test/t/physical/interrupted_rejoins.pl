@@ -111,6 +111,19 @@ for my $phase (qw(staged moving))
 	is_whole($id, '', 'a node keeps its data if the order is withdrawn during the clone');
 }
 
+# ---------------------------------------------------------------- a file that the primary cannot read
+
+{
+	my $id = $cluster->settle;
+	my $stray = $cluster->node($cluster->diverge('UPDATE big SET n = 0'))->data_dir . '/stray';
+	append_to_file($stray, 'x');
+	chmod 0, $stray;
+	$cluster->start($id);
+	ok($cluster->wait_for_log($id, qr/could not open file "\.\/stray"(?s:.*)is cloning the primary/), 'an unreadable file on the primary is reported');
+	unlink $stray;
+	is_whole($id, 'clone', '... and does not cost the node its data');
+}
+
 # ---------------------------------------------------------------- a stop wins
 
 {

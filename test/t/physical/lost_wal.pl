@@ -89,10 +89,13 @@ my @standbys = $cluster->standbys;
 my $reader = $cluster->client($standbys[0]);
 $cluster->configure($standbys[0], "max_standby_streaming_delay = -1\nmax_standby_archive_delay = -1\n");
 $reader->ask($_) for 'BEGIN', 'SELECT count(*) FROM t';
+my $deaf = $cluster->wire($standbys[0], 'paxoskv.relay' => 'off');
+$deaf->send(PaxosKV::Wire::query("COPY (SELECT repeat('x', 1000000) FROM t) TO STDOUT"));
+$cluster->wait_for_sessions($standbys[0], "wait_event = 'ClientWrite'", 1);
 $cluster->query($standbys[1], 'SELECT pg_wal_replay_pause()');
 $cluster->query($primary, 'TRUNCATE t');
 $cluster->kill($primary);
-is($cluster->query($cluster->primary, 'SELECT count(*) FROM t'), 0, 'neither a reader nor a paused replay holds up a failover');
+is($cluster->query($cluster->primary, 'SELECT count(*) FROM t'), 0, 'neither readers, even one whose client does not read, nor a paused replay hold up a failover');
 
 # ---------------------------------------------------------------- settings that a standby must match
 

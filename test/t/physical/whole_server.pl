@@ -56,9 +56,12 @@ is(ask($relayed, 'EXECUTE p'), 'INSERT 0 1', 'the session also survives a crash'
 is($cluster->login(3, $other, "COMMIT PREPARED 'later'; SELECT count(*) FROM u"), 2, 'a prepared transaction survives');
 is($cluster->login(3, $other, $facts), $before, '... as do xmin, ctid, OIDs and the large object');
 cmp_ok(ask($watcher, "SELECT paxos_cas('k', 'one', 'two')::int + (SELECT revision FROM paxos_get_row('k'))"), '>', $revision, '... and the keys');
+$cluster->query($primary, "ALTER DATABASE postgres SET role = app");
 $cluster->start(2);
+$cluster->wait_for_log(2, qr/paxoskv has \w+ the data directory/);
+$cluster->query($primary, 'SET ROLE NONE; ALTER DATABASE postgres RESET role');
 $cluster->is_everywhere('SELECT sum(n) FROM t', 2, 'the commit that no other node had is gone everywhere');
-is($cluster->rejoins(2), 'rewind', '... after a rewind');
+is($cluster->rejoins(2), 'rewind', "... after a rewind, which the database's settings do not affect");
 is($cluster->query(2, 'SHOW paxoskv.node_id'), 2, '... which has kept the configuration');
 
 # ---------------------------------------------------------------- refusals

@@ -179,7 +179,7 @@ static bool may_risk_data(const struct turn *t)
 static bool should_rewind(const struct turn *t)
 {
 	return has_other_primary(t) && !needs_clone(t) && t->facts->verdict == VERDICT_DIVERGED &&
-		   !t->facts->is_unfit && may_risk_data(t) && is_floor_published(t);
+		   !t->facts->is_unfit && !t->facts->has_just_rewound && may_risk_data(t) && is_floor_published(t);
 }
 
 static bool should_follow(const struct turn *t)

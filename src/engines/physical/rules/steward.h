@@ -108,6 +108,7 @@ struct steward_facts
 	struct wal_position received;
 	uint64_t received_ms; /* when WAL last arrived; now, while the receiver is writing it */
 	enum job_state clone;
+	bool has_just_rewound; /* or tried to, so another attempt should wait */
 
 	/* As the primary */
 	uint32_t senders; /* the places of the members that have a WAL sender */
