@@ -204,25 +204,28 @@ static void check_function(Oid function)
 	pfree(name);
 }
 
-static bool is_applications_function(Oid function)
+/* Advisory locks and large objects need no table, and with the fast path not even a statement. */
+static void check_builtin(Oid function)
 {
 	uint16 index =
 		function <= fmgr_last_builtin_oid ? fmgr_builtin_oid_index[function] : InvalidOidBuiltinMapping;
 	const char *name = index != InvalidOidBuiltinMapping ? fmgr_builtins[index].funcName : "";
+	bool is_lock = strstr(name, "_advisory_") != NULL && strstr(name, "unlock") == NULL;
 
-	return strstr(name, "_advisory_") != NULL || strncmp(name, "be_lo", strlen("be_lo")) == 0;
+	if ((!is_lock && strncmp(name, "be_lo", strlen("be_lo")) != 0) || !is_subject_to_gate())
+		return;
+	is_application = true;
+	pass_gate(NULL);
+	/* Replay needs the same lock table, and ends the server if that is full. */
+	if (is_lock && RecoveryInProgress())
+		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+						errmsg("cannot take an advisory lock on a standby"),
+						errdetail("It would exclude no session on the primary."),
+						errhint("Connect to the primary, or as a relayed role.")));
 }
 
 void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
-	if (access != OAT_FUNCTION_EXECUTE)
-		return;
-	if (object >= FirstNormalObjectId)
-		check_function(object);
-	/* These need no table, and with the fast path not even a statement. */
-	else if (is_applications_function(object) && is_subject_to_gate())
-	{
-		is_application = true;
-		pass_gate(NULL);
-	}
+	if (access == OAT_FUNCTION_EXECUTE)
+		(object >= FirstNormalObjectId ? check_function : check_builtin)(object);
 }

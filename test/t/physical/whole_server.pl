@@ -67,6 +67,7 @@ is($cluster->query(2, 'SHOW paxoskv.node_id'), 2, '... which has kept the config
 # ---------------------------------------------------------------- refusals
 
 my ($standby) = $cluster->standbys;
+is($cluster->try($standby, 'SELECT pg_advisory_lock(1)')->{state}, '25006', 'a standby refuses advisory locks');
 isnt($cluster->try($standby, 'SELECT pg_promote(false)')->{state}, '00000', 'pg_promote() fails');
 is($cluster->query($standby, 'SELECT pg_is_in_recovery()'), 't', '... and promotes nothing');
 is($cluster->try($primary, "SELECT $_")->{state}, '0A000', "$_ is refused")
