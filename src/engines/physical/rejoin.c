@@ -362,10 +362,14 @@ static RejoinPhase rewind_data(void)
 		!control_decode(control, node_file->control, node_file->control_length) ||
 		!is_source_ready(control) || !list_tablespaces(control, &tablespaces))
 		return REJOIN_NONE;
-	/* pg_rewind would link to that server's files, and a discard would then delete them. */
+	/* pg_rewind creates no directory for a tablespace.  It would link to another server's, and a discard would then delete its files. */
 	foreach (cell, tablespaces)
-		if ((node_file->cannot_rewind = locate(lfirst(cell)) == NULL))
+	{
+		char *location = locate(lfirst(cell));
+
+		if ((node_file->cannot_rewind = location == NULL || pg_mkdir_p(location, pg_dir_create_mode) != 0))
 			return REJOIN_NONE;
+	}
 	remove_stage();
 	enter(REJOIN_UNDO);
 	stage_data(file);

@@ -407,6 +407,8 @@ static const char *find_obstacle(const StewardWorker *worker)
 			   "\"" REPLACE_SIGNAL_FILE "\" in its data directory.";
 	if (control->primary_id == 0 && steward_has_lost_wal(&worker->steward, &worker->facts))
 		return "This node has lost WAL that it once had, so it cannot vote until it has cloned a primary.";
+	if (worker->facts.verdict == VERDICT_DIVERGED && worker->facts.is_unfit)
+		return "This node has to be rewound, but its disk is full or failing.";
 	return NULL;
 }
 
