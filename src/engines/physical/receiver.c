@@ -24,6 +24,7 @@
 #include "pg_compat.h"
 #include "engines/physical/board.h"
 #include "engines/physical/node_file.h"
+#include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/timelines.h"
@@ -461,7 +462,9 @@ void receiver_clear_way(void)
 	static uint64 blocked_ms = 0;
 	XLogRecPtr lsn = GetXLogReplayRecPtr(NULL);
 
-	SetRecoveryPause(false);
+	/* Replay would fail at once.  The WAL keeper restarts the server instead. */
+	if (GetRecoveryPauseState() != RECOVERY_NOT_PAUSED && !postmaster_lacks_resources())
+		SetRecoveryPause(false);
 	if (!is_replay_blocked())
 		return;
 	if (lsn != blocked_lsn)

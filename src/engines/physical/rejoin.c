@@ -31,7 +31,7 @@
 #define INNER_STAGE "pgsql_tmp_stage"
 #define WAL_STAGE XLOGDIR "/" INNER_STAGE
 #define TABLESPACES "pg_tblspc"
-#define DRY_RUNS 2
+#define REWIND_ATTEMPTS 3
 
 /* These move as a whole.  The other directories are emptied at each start, except for "global" and pg_wal. */
 static const char *const directories[] = {"base",        "pg_commit_ts", "pg_logical", "pg_multixact",
@@ -324,30 +324,21 @@ static bool is_source_ready(const struct control *control)
 			tunnel_query(control, "CHECKPOINT", &values));
 }
 
-/* A dry run shows whether the WAL of both servers goes back far enough.  It has done that when it lists the files, and would then fetch them all. */
 static bool run_pg_rewind(const struct control *control, bool is_dry_run)
 {
 	List *words = list_make4("pg_rewind", "--no-ensure-shutdown", "--target-pgdata=" STAGE,
 							 "--source-server=" TUNNEL_CONNINFO);
 
-	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words,
-					  is_dry_run ? "pg_ls_dir" : NULL);
+	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words);
 }
 
-/* pg_rewind would only fail on a stray file of another owner when it has already changed the data. */
-static bool is_source_readable(const struct control *control)
+/* pg_rewind creates no directory for a new tablespace, and fails if one has files, which a discard would then delete. */
+static bool prepare_tablespace(char *row)
 {
-	List *values;
+	char *path = strchr(row, ' ') + 1;
 
-	return tunnel_query(
-		control,
-		"WITH RECURSIVE files (path, is_directory, size) AS (SELECT '.', true, 0::bigint UNION ALL "
-		"SELECT concat(path, '/', name), isdir, status.size FROM files, "
-		"pg_ls_dir(CASE WHEN is_directory THEN path END, true, false) AS name, "
-		"pg_stat_file(concat(path, '/', name), true) AS status WHERE name !~ "
-		"'^(base|pg_tblspc|pgsql_tmp.*)$') "
-		"SELECT count(pg_read_binary_file(path, 0, 1, true)) FROM files WHERE NOT is_directory AND size > 0",
-		&values);
+	return exists(psprintf(TABLESPACES "/%u", atooid(row))) ||
+		   (!exists(join(path, TABLESPACE_VERSION_DIRECTORY)) && pg_mkdir_p(path, pg_dir_create_mode) == 0);
 }
 
 /* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
@@ -362,23 +353,16 @@ static RejoinPhase rewind_data(void)
 		!control_decode(control, node_file->control, node_file->control_length) ||
 		!is_source_ready(control) || !list_tablespaces(control, &tablespaces))
 		return REJOIN_NONE;
-	/* pg_rewind creates no directory for a tablespace.  It would link to another server's, and a discard would then delete its files. */
 	foreach (cell, tablespaces)
-	{
-		char *location = locate(lfirst(cell));
-
-		if ((node_file->cannot_rewind = location == NULL || pg_mkdir_p(location, pg_dir_create_mode) != 0))
+		if ((node_file->cannot_rewind = !prepare_tablespace(lfirst(cell))))
 			return REJOIN_NONE;
-	}
 	remove_stage();
 	enter(REJOIN_UNDO);
 	stage_data(file);
-	/* A lost connection alone must not cost a clone. */
-	for (int failures = 0; !is_source_readable(control) || !run_pg_rewind(control, true);)
+	/* A failure of the real run costs the data, so a dry run first reads all that it will need.  A lost connection must not cost a clone. */
+	if (!run_pg_rewind(control, true))
 	{
-		if (++failures < DRY_RUNS)
-			continue;
-		node_file->cannot_rewind = is_source_ready(control);
+		node_file->cannot_rewind = node_file->n_rewinds >= REWIND_ATTEMPTS && is_source_ready(control);
 		return REJOIN_UNDO;
 	}
 	enter(REJOIN_TAINTED);
@@ -401,7 +385,7 @@ static RejoinPhase discard_data(void)
 	unstage_data();
 	remove_data();
 	remove_stage();
-	if (!tunnel_run(NULL, lappend(words, psprintf("--waldir=%s/" WAL_STAGE, DataDir)), NULL))
+	if (!tunnel_run(NULL, lappend(words, psprintf("--waldir=%s/" WAL_STAGE, DataDir))))
 		ereport(FATAL,
 				(errmsg("paxoskv could not create an empty database in place of the half-rewound one")));
 	node_file->is_disowned = true;
@@ -454,8 +438,7 @@ bool rejoin_stage_clone(const struct control *control)
 		return false;
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));
-	is_staged =
-		tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums")), NULL);
+	is_staged = tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums")));
 	if (!is_staged)
 		remove_stage();
 	return is_staged;

@@ -183,7 +183,7 @@ static bool read_startup_packet(int client)
 	return memmem(packet, length, "replication", sizeof("replication")) != NULL;
 }
 
-pg_noreturn static void serve(const struct control *control, int client, pid_t program, const char *enough)
+pg_noreturn static void serve(const struct control *control, int client)
 {
 	static char bytes[BUFFER_BYTES];
 	Link link;
@@ -202,10 +202,7 @@ pg_noreturn static void serve(const struct control *control, int client, pid_t p
 			_exit(0);
 		if (sockets[0].revents == 0)
 			continue;
-		n = read(client, bytes, sizeof(bytes));
-		if (n > 0 && enough != NULL && memmem(bytes, (size_t) n, enough, strlen(enough)) != NULL)
-			(void) kill(program, SIGUSR1);
-		else if (n <= 0 || !link_send_bytes(&link, bytes, (size_t) n))
+		if ((n = read(client, bytes, sizeof(bytes))) <= 0 || !link_send_bytes(&link, bytes, (size_t) n))
 			_exit(0);
 	}
 }
@@ -224,7 +221,7 @@ static int open_socket(void)
 	return listener;
 }
 
-bool tunnel_run(const struct control *control, List *words, const char *enough)
+bool tunnel_run(const struct control *control, List *words)
 {
 	struct pollfd listener = {open_socket(), POLLIN, 0};
 	pid_t program = fork_child();
@@ -240,7 +237,7 @@ bool tunnel_run(const struct control *control, List *words, const char *enough)
 		pid_t tunnel = client >= 0 ? fork_child() : -1;
 
 		if (tunnel == 0)
-			serve(control, client, program, enough);
+			serve(control, client);
 		if (tunnel > 0)
 			tunnels = lappend_int(tunnels, tunnel);
 		if (client >= 0)
@@ -251,5 +248,5 @@ bool tunnel_run(const struct control *control, List *words, const char *enough)
 			(void) waitpid(lfirst_int(cell), NULL, 0);
 	(void) close(listener.fd);
 	(void) unlink(SOCKET_FILE);
-	return status == 0 || (enough != NULL && WIFSIGNALED(status) && WTERMSIG(status) == SIGUSR1);
+	return status == 0;
 }

@@ -22,11 +22,8 @@
  */
 extern pid_t tunnel_start_job(bool (*job)(const struct control *control), const struct control *control);
 
-/*
- * The rest is for jobs.  This runs the program that the first word names, in the server's directory of programs.  If "enough" is set, a
- * program that gets as far as sending that text to the primary has succeeded, and is ended.
- */
-extern bool tunnel_run(const struct control *control, List *words, const char *enough);
+/* The rest is for jobs.  This runs the program that the first word names, in the server's directory of programs. */
+extern bool tunnel_run(const struct control *control, List *words);
 /* Runs SQL on the primary, and returns the first column of its rows. */
 extern bool tunnel_query(const struct control *control, const char *sql, List **values);
 

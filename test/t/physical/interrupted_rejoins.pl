@@ -119,9 +119,9 @@ for my $phase (qw(staged moving))
 	append_to_file($stray, 'x');
 	chmod 0, $stray;
 	$cluster->start($id);
-	ok($cluster->wait_for_log($id, qr/could not open file "\.\/stray"(?s:.*)is cloning the primary/), 'an unreadable file on the primary is reported');
+	ok($cluster->wait_for_log($id, qr/could not open file "stray"/), 'an unreadable file on the primary is reported');
 	unlink $stray;
-	is_whole($id, 'clone', '... and does not cost the node its data');
+	is_whole($id, 'rewind', '... and does not cost the node its data');
 }
 
 # ---------------------------------------------------------------- a stop wins
