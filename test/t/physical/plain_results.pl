@@ -125,11 +125,14 @@ my %cases = (
 			GRANT SELECT ON saved TO app; DROP ROLE intern},
 		check => q{SELECT item::text ~ '^\d+=r/app$' FROM saved},
 		result => 't' },
+	# REINDEX needs a new session, because the first one has cached the old function's body with the index.
 	reindex => {
 		setup => q{
 			CREATE FUNCTION canonical(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT btrim($1)';
 			CREATE TABLE t (name text); CREATE UNIQUE INDEX i ON t (canonical(name)); INSERT INTO t VALUES ('Ann');
-			CREATE OR REPLACE FUNCTION canonical(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)'; REINDEX INDEX i},
+			CREATE OR REPLACE FUNCTION canonical(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
+			\connect
+			REINDEX INDEX i},
 		check => q{INSERT INTO t VALUES ('ANN') ON CONFLICT DO NOTHING; SELECT name FROM t WHERE canonical(name) = 'ann'},
 		result => 'Ann' },
 	sort_in_memory => {
