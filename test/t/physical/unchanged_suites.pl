@@ -14,7 +14,9 @@ use PaxosKV::Physical;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $source = $ENV{PAXOSKV_TEST_SUITES_DIRECTORY} or plan skip_all => 'test/postgres-suites/run runs this test';
+plan skip_all => 'test/postgres-suites/run --physical runs this test' if !$ENV{PAXOSKV_TEST_SUITES_PHYSICAL};
+
+my $source = $ENV{PAXOSKV_TEST_SUITES_DIRECTORY};
 my $programs = dirname(dirname(`pg_config --pgxs`)) . '/test';
 my $logs = abs_path($PostgreSQL::Test::Utils::log_path);
 my $settings = <<'SETTINGS';

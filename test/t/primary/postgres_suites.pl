@@ -17,7 +17,7 @@ use PaxosKV::Primary;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $source = $ENV{PAXOSKV_TEST_SUITES_DIRECTORY} or plan skip_all => 'test/postgres-suites/run runs this test';
+my $source = !$ENV{PAXOSKV_TEST_SUITES_PHYSICAL} && $ENV{PAXOSKV_TEST_SUITES_DIRECTORY} or plan skip_all => 'test/postgres-suites/run runs this test';
 my $programs = dirname(dirname(`pg_config --pgxs`)) . '/test';
 my $logs = abs_path($PostgreSQL::Test::Utils::log_path);
 my $settings = <<'SETTINGS';
