@@ -239,15 +239,23 @@ static void read_history(WalReceiverConn *unused, TimeLineID timeline, char **na
 	TLHistoryFileName(*name, timeline);
 }
 
+/*
+ * If replay is waiting for the rest of a record, it asks for the segment of that rest.  But a new timeline overwrites the record, and
+ * PostgreSQL would panic for lack of that timeline's first segment.
+ */
 static bool start_streaming(WalReceiverConn *unused, const WalRcvStreamOptions *options)
 {
+	XLogRecPtr replayed = GetXLogReplayRecPtr(NULL);
+	XLogRecPtr start =
+		replayed != InvalidXLogRecPtr
+			? Min(options->startpoint, replayed - XLogSegmentOffset(replayed, wal_segment_size))
+			: options->startpoint;
 	char type;
 
-	connection.start =
-		(struct wal_position){options->proto.physical.startpointTLI, GetXLogReplayRecPtr(NULL)};
-	(void) run_command(psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(options->startpoint),
-								connection.start.timeline),
-					   0, &type);
+	connection.start = (struct wal_position){options->proto.physical.startpointTLI, replayed};
+	(void) run_command(
+		psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(start), connection.start.timeline), 0,
+		&type);
 	SpinLockAcquire(&board->mutex);
 	board->is_streaming = true;
 	board->received_ms = boot_clock_ms();
@@ -478,6 +486,14 @@ void receiver_clear_way(void)
 		if (pid != 0 && clock_ms() > blocked_ms + CANCEL_GRACE_MS)
 			(void) kill(pid, SIGTERM);
 	}
+}
+
+bool receiver_is_replay_waiting(void)
+{
+	for (int i = MaxBackends; i < MaxBackends + NUM_AUXILIARY_PROCS; i++)
+		if (wait_event_of(i) == WAIT_EVENT_RECOVERY_WAL_STREAM)
+			return true;
+	return false;
 }
 
 void receiver_fence(void)

@@ -56,6 +56,7 @@ typedef struct StewardWorker
 	struct wal_stock stock;
 	uint64 reminded_ms;
 	uint64 rewind_due_ms;
+	uint64 stuck_ms;       /* see help_past_fork() */
 	uint64 stopping_ms;    /* since when the server has been shutting down, or 0 */
 	const char *explained; /* the last obstacle that was logged */
 
@@ -324,6 +325,7 @@ static void act(StewardWorker *worker, enum steward_action action)
 			receiver_fence();
 			break;
 		case ACTION_FOLLOW:
+			worker->stuck_ms = 0;
 			receiver_follow(worker->steward.term, worker->steward.stock.needed);
 			break;
 		case ACTION_CLONE:
@@ -355,6 +357,8 @@ static void act(StewardWorker *worker, enum steward_action action)
 			break;
 		case ACTION_ISOLATE:
 			senders_isolate(facts->control->transfer.successor);
+			/* A rollback flushes no WAL, but the successor must not repeat its sequence values.  The lease has ended already. */
+			worker_flush_wal();
 			break;
 		case ACTION_END_TERM:
 			end_term(worker);
@@ -452,6 +456,24 @@ static bool may_exit(StewardWorker *worker)
 		   now_ms > worker->steward.entered_ms + term_lease_ms(worker->facts.timeout_ms) / 2;
 }
 
+/*
+ * Relays cannot go on until their node has replayed the fork.  Replay may be waiting for the rest of a long record that the new timeline has
+ * overwritten, and would notice only when the new WAL has come that far.  After a restart, it reads the new timeline's segment.
+ */
+static void help_past_fork(StewardWorker *worker)
+{
+	const struct steward_facts *facts = &worker->facts;
+
+	receiver_clear_way();
+	if (node_file->acknowledged.timeline != facts->control->term ||
+		!position_equals(facts->position, facts->control->fork) || !receiver_is_replay_waiting())
+		worker->stuck_ms = 0;
+	else if (worker->stuck_ms == 0)
+		worker->stuck_ms = facts->now_ms;
+	else if (facts->now_ms > worker->stuck_ms + facts->timeout_ms)
+		restart(SIGINT, "because its replay waits for the rest of a record that has been overwritten");
+}
+
 /* Returns whether the state has changed. */
 static bool take_step(StewardWorker *worker, const struct control *control, bool may_submit)
 {
@@ -500,9 +522,8 @@ static long take_turn(void *state, bool has_new_settings)
 		return 0;
 	explain_wait(worker);
 	is_settling = boot_clock_ms() < Max(steward->entered_ms, steward->term_ms) + worker->facts.timeout_ms;
-	/* Relays cannot go on until their node has replayed the fork. */
 	if (steward->state == STEWARD_FOLLOWING && worker->facts.position.timeline != steward->term)
-		receiver_clear_way();
+		help_past_fork(worker);
 	/* A sender ignores acknowledgments until it has caught up, and may then have nothing more to send. */
 	if (steward->state == STEWARD_FOLLOWING && worker->facts.is_streaming && is_settling)
 		WalRcvForceReply();

@@ -252,6 +252,9 @@ static bool hold_back_authentication(char type, const char *body, size_t length)
 		is_held = true;
 		return false;
 	}
+	/* An immediate shutdown sends its warning from a signal handler, even in a critical section. */
+	if (is_held && type == 'N' && strcmp(reply_field(body, PG_DIAG_SOURCE_FUNCTION), "quickdie") == 0)
+		return false;
 	if (is_held && type == 'N')
 	{
 		MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
