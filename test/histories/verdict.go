@@ -118,7 +118,11 @@ func (n *node) digests(ctx context.Context, database string) (map[string]string,
 // table of its database is left out if it changes on the primary during the comparison.
 func (c *cluster) compareDatabase(database string) (int, error) {
 	expected, err := c.primary.digests(c.ctx, database)
-	problems := []error{err}
+	// Apply commits asynchronously, and the standbys get only the WAL that has been flushed.
+	problems := []error{err, c.primary.session(c.ctx, "postgres", database, func(conn *pgx.Conn) error {
+		_, err := conn.Exec(c.ctx, "SELECT pg_logical_emit_message(true, 'flush', '')")
+		return err
+	})}
 	c.awaitStreaming()
 	copies := map[*node]map[string]string{}
 	for _, n := range append(c.others(c.primary), c.primary) {

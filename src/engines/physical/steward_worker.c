@@ -285,6 +285,10 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 	switch (action)
 	{
 		case ACTION_FORGET:
+			/* WAL that this life has acknowledged may only need a restart to be replayed; see help_past_fork(). */
+			if (stock->acknowledged.timeline == worker->steward.followed_term &&
+				position_is_before(stock->replayed, stock->acknowledged))
+				restart(SIGINT, "to replay the WAL that it has received");
 			timelines_forget_after(stock->needed.timeline);
 			restart(SIGINT, "to leave a timeline of which it has no WAL");
 		case ACTION_REWIND:
