@@ -17,6 +17,7 @@ use PaxosKV::Certificates;
 use PaxosKV::Moving qw(send_all);
 use PostgreSQL::Test::Utils;
 use Test::More;
+use Time::HiRes qw(sleep);
 
 # The options are those of PaxosKV::Cluster, tls => 1, and prepare => CODE, which gets the cluster before its servers start.
 sub new
@@ -109,7 +110,7 @@ sub settle
 			for (1 .. 10)
 			{
 				return $primary if $self->try($primary, $count)->{out} eq $self->up_ids - 1;
-				select undef, undef, undef, 0.05;
+				sleep 0.05;
 			}
 			return 0;
 		});
