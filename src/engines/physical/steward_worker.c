@@ -2,7 +2,7 @@
  * steward_worker.c - the background worker that makes this server do what the control state says.
  *
  * rules/steward.c makes the decisions; this worker gathers the facts, performs the actions, and tells the sessions about the term.  It opens
- * no database, so it also runs during recovery.  As the primary it never waits for a disk, because it renews the lease.
+ * no database, so it also runs during recovery.  While it holds the lease, it must not wait for a disk, which would delay renewals.
  */
 #include "postgres.h"
 

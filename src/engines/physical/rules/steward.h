@@ -39,7 +39,7 @@ enum steward_action
 	ACTION_CLONE,      /* begin to stage a copy of the primary */
 	ACTION_STOP_CLONE, /* give that up */
 	ACTION_PROMOTE,    /* end recovery, on the term's timeline */
-	ACTION_RECOUNT,    /* admit no WAL sender, terminate all that there are, and end any drain */
+	ACTION_RECOUNT,    /* refuse new WAL senders, terminate the existing ones, and end any drain */
 	ACTION_COUNT,      /* forget all acknowledgments, and admit senders that count the next voters */
 	ACTION_BEGIN_DRAIN,
 	ACTION_DRAIN,
