@@ -7,16 +7,19 @@
 #include "engines/engines.h"
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
+#include "engines/physical/outcomes.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
 #include "engines/physical/rejoin.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/statements.h"
 #include "engines/physical/switchover.h"
+#include "store/shared/settings.h"
 
 /* ---------------------------------------------------------------- the store */
 
 const TableEngine physical_engine = {.await_wal = physical_await_quorum,
+									 .final_outcome = outcomes_find,
 									 .replay_error = physical_read_trouble};
 
 const Controller physical_controller = {
@@ -65,6 +68,13 @@ static void executor_run(QueryDesc *query, RunStatement next, void *argument)
 	next(argument);
 }
 
+static void submit(XactEvent event)
+{
+	if (paxoskv_transaction_id[0] != '\0' && physical_needs_quorum(event))
+		outcomes_register(paxoskv_transaction_id);
+	physical_begin_commit(event);
+}
+
 const EngineHooks physical_hooks = {
 	.start_server = start_server,
 	.shmem_size = shmem_size,
@@ -76,7 +86,7 @@ const EngineHooks physical_hooks = {
 	.end_statement = physical_end_statement,
 	.object_access = physical_object_access,
 	.refuse = physical_check_commit,
-	.submit = physical_begin_commit,
+	.submit = submit,
 	.finish = physical_end_transaction,
 };
 

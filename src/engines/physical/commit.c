@@ -201,10 +201,15 @@ static bool has_written(XactEvent event)
 	return event == XACT_EVENT_PRE_PREPARE || TransactionIdIsValid(GetTopTransactionIdIfAny());
 }
 
+bool physical_needs_quorum(XactEvent event)
+{
+	return has_written(event) && !physical_commits_locally() && !RecoveryInProgress();
+}
+
 /* This catches every way of writing, whether or not a statement has announced it. */
 void physical_check_commit(XactEvent event)
 {
-	if (!has_written(event) || physical_commits_locally() || RecoveryInProgress())
+	if (!physical_needs_quorum(event))
 		return;
 	(void) term_begin_write("commit");
 	/* Such a worker would later finish the transaction without passing any hook, and so without the shield. */
@@ -212,11 +217,6 @@ void physical_check_commit(XactEvent event)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("subscriptions cannot use two-phase commit in physical mode"),
 						errhint("Create the subscription without the option two_phase.")));
-	if (paxoskv_transaction_id[0] != '\0')
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("paxoskv.transaction_id is not supported in physical mode"),
-						errdetail("This transaction was rolled back."),
-						errhint("Insert the ID into a table of your own, in the same transaction.")));
 }
 
 void physical_begin_commit(XactEvent event)

@@ -13,6 +13,8 @@ extern void physical_wrap_redo(void);
 
 /* Whether this process writes only what needs no quorum: what the log has already, or what nobody is told about. */
 extern bool physical_commits_locally(void);
+/* Whether the transaction that is about to commit or prepare must reach a majority. */
+extern bool physical_needs_quorum(XactEvent event);
 /* See EngineHooks.refuse, submit and finish. */
 extern void physical_check_commit(XactEvent event);
 extern void physical_begin_commit(XactEvent event);

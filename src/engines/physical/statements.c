@@ -105,6 +105,11 @@ static void pass_gate(const PlannedStmt *plan)
 		await_term(plan);
 }
 
+void physical_check_may_read(void)
+{
+	pass_gate(NULL);
+}
+
 /* The death of the postmaster ends the waits of all commits, which this statement may then have seen. */
 void physical_end_statement(bool may_have_written)
 {

@@ -8,6 +8,9 @@
 
 #include "store/engine/hooks.h"
 
+/* Waits until this node's data is known to be the cluster's, or raises an error. */
+extern void physical_check_may_read(void);
+
 extern void physical_executor_start(QueryDesc *query, int flags, RunStatement next, void *argument);
 extern void physical_run_utility(Utility *utility, RunStatement next, void *argument);
 extern void physical_end_statement(bool may_have_written);

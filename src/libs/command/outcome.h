@@ -35,6 +35,14 @@ enum remembered_kind
 		4 /* only as stored by a shard: the details are remembered_encode() of the real one (N13) */
 };
 
+/* O5: the answers of paxos_outcome(). */
+typedef enum ClientOutcome
+{
+	CLIENT_APPLIED,
+	CLIENT_NOT_APPLIED, /* and never will be */
+	CLIENT_UNKNOWN
+} ClientOutcome;
+
 /* O2: one id.  All of it is replicated. */
 struct remembered
 {

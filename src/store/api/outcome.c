@@ -10,6 +10,7 @@
 #include "store/api/arguments.h"
 #include "store/api/result.h"
 #include "store/client/request_history.h"
+#include "store/engine/engine.h"
 #include "store/shards/request_id.h"
 #include "store/shards/route.h"
 
@@ -64,6 +65,17 @@ static TextArgument untagged(TextArgument id)
 	return (TextArgument){name, (uint32) strlen(name)};
 }
 
+static ClientOutcome ask_engines(TextArgument id, bool gives_up, uint64 *revision)
+{
+	ClientOutcome outcome = CLIENT_APPLIED;
+
+	foreach_engine (engine, final_outcome)
+		outcome = engine->final_outcome(id.data, id.length, gives_up);
+	if (outcome != CLIENT_APPLIED)
+		*revision = 0;
+	return outcome;
+}
+
 /* Whether this cluster is a shard is certain only after the wait.  A command's name always means a command of this cluster. */
 static ClientOutcome find_outcome(TextArgument id, bool gives_up, uint64 *revision)
 {
@@ -75,8 +87,10 @@ static ClientOutcome find_outcome(TextArgument id, bool gives_up, uint64 *revisi
 		give_up(id);
 	client_wait_for_read(READ_LINEARIZABLE);
 	outcome = client_outcome(id.data, id.length, revision);
-	if (outcome == CLIENT_APPLIED || parse_command_name(id.data, id.length, &number, &number))
+	if (parse_command_name(id.data, id.length, &number, &number))
 		return outcome;
+	if (outcome == CLIENT_APPLIED)
+		return ask_engines(id, gives_up, revision);
 	unused_after = client_request_unused_after(id.data, id.length);
 	if (shard_state() != NULL)
 		return shard_outcome(id, gives_up, revision);

@@ -74,13 +74,6 @@ extern bool client_is_remembered(const struct operation *operations, uint32 n_op
 /* O4: submits a fence, likewise; what it changed is told by client_outcome(). */
 extern void client_give_up(const struct fence *fence);
 
-typedef enum ClientOutcome
-{
-	CLIENT_APPLIED,
-	CLIENT_NOT_APPLIED, /* and never will be */
-	CLIENT_UNKNOWN
-} ClientOutcome;
-
 /*
  * O5: what became of a request id, or of a command by its name (s<session>-<number>), as this node's tables have it: wait
  * for a read first.  *revision: its slot where that is kept, else 0.

@@ -640,6 +640,14 @@ void command_raise_over_quota(void)
 	client_raise_over_quota(&last_excess, REFUSED_COMMAND);
 }
 
+void command_raise_transaction_id_used(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					errmsg("transaction ID \"%s\" has already been used", paxoskv_transaction_id),
+					errdetail("This transaction was rolled back."),
+					errhint("Call paxos_outcome() to see whether the earlier one was committed.")));
+}
+
 static CommandFate fate_of(Request *request)
 {
 	if (shmem_request_move(request, REQUEST_SUBMITTED, REQUEST_WITHDRAWN))
@@ -686,8 +694,11 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 	volatile CommandFate fate = FATE_UNKNOWN;
 	Request *request;
 
-	if (has_request_id && client_look_up_request(request_id, submission.command.request_id_length,
-												 &remembered, &submission.stamp))
+	/* Another database cannot see the remembered IDs, so only apply finds a duplicate. */
+	if (has_request_id && !client_in_store_database())
+		submission.stamp = client_applied_revision();
+	else if (has_request_id && client_look_up_request(request_id, submission.command.request_id_length,
+													  &remembered, &submission.stamp))
 		return FATE_ID_USED;
 	if (is_temporary_refusal())
 		return FATE_REFUSED;

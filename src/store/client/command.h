@@ -77,6 +77,8 @@ extern CommandFate command_submit_watched(const struct operation *operations, ui
 										  const char *request_id, const CommandWatch *watch, uint64 *slot);
 
 pg_noreturn extern void command_raise_over_quota(void);
+/* For FATE_ID_USED, if the ID was paxoskv.transaction_id. */
+pg_noreturn extern void command_raise_transaction_id_used(void);
 
 /* The low 32 bits of the revisions that the current SERIALIZABLE transaction has written.  It is reset with the read set. */
 extern List *command_own_revisions;

@@ -172,6 +172,12 @@ static bool take_and_check(WriteSet *change, CommitAddition add_writes)
 		two_phase_check();
 		return true;
 	}
+	/* The local transaction is rolled back, so paxos_outcome() would call these writes "not applied". */
+	if (paxoskv_physical && paxoskv_transaction_id[0] != '\0' && change->n_operations > 0)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot use paxoskv.transaction_id for deferred key writes in physical mode"),
+						errdetail("This transaction was rolled back."),
+						errhint("Write the keys with paxos_txn(), which takes a request ID.")));
 	change->settings = session_keep_settings();
 	local_effects_check();
 	/* A key may carry a number from nextval(), which a crash must not hand out again.  A rollback flushes no WAL. */

@@ -12,6 +12,7 @@
 #include "nodes/pg_list.h"
 
 #include "libs/command/command.h"
+#include "libs/command/outcome.h"
 #include "store/catalog/disk_space.h"
 #include "store/shared/snapshot.h"
 #include "store/shared/state_board.h"
@@ -167,6 +168,8 @@ typedef struct TableEngine
 
 	/* For an engine that replicates the WAL: waits until no failover can lose it through that position, or raises an error. */
 	void (*await_wal)(uint64 lsn);
+	/* Likewise.  The command with this request ID was applied, but may only have announced a transaction, whose outcome then counts. */
+	ClientOutcome (*final_outcome)(const char *id, uint32 length, bool waits);
 
 	/* ---- Protection */
 

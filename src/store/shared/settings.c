@@ -415,7 +415,8 @@ static void define_primary_mode_settings(void)
 				"Sets whether new schemas, roles and extensions are replicated or local to this node.",
 				"This has no effect until a schema has been replicated with paxos_replicate().",
 				&paxoskv_new_objects, NEW_OBJECTS_REPLICATED, new_objects_options, NULL);
-	define_string_at(PGC_USERSET, "paxoskv.transaction_id",
+	/* Each ID displaces an older one, and in physical mode a transaction needs no privilege to use one. */
+	define_string_at(paxoskv_physical ? PGC_SUSET : PGC_USERSET, "paxoskv.transaction_id",
 					 "Sets a request ID for the transaction's COMMIT, which paxos_outcome() can look up.",
 					 &paxoskv_transaction_id, "", GUC_NOT_IN_SAMPLE, check_transaction_id);
 }

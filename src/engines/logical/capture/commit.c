@@ -231,10 +231,7 @@ static void handle_rejection(CommandFate fate)
 	CHECK_FOR_INTERRUPTS();
 	term_check_session();
 	if (fate == FATE_ID_USED)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("transaction ID \"%s\" has already been used", paxoskv_transaction_id),
-						errdetail("This transaction was rolled back."),
-						errhint("Call paxos_outcome() to see whether the earlier one was committed.")));
+		command_raise_transaction_id_used();
 	if (fate == FATE_OVER_QUOTA)
 		command_raise_over_quota();
 	if (fate == FATE_FAILED)
