@@ -439,11 +439,6 @@ void receiver_install(void)
 
 /* ---------------------------------------------------------------- for other processes */
 
-static uint32 wait_event_of(int procno)
-{
-	return *(volatile uint32 *) &GetPGProcByNumber(procno)->wait_event_info;
-}
-
 static bool is_of_class(uint32 event, uint32 class)
 {
 	return event >> 24 == class >> 24;
@@ -453,7 +448,7 @@ static bool is_replay_blocked(void)
 {
 	for (int i = MaxBackends; i < MaxBackends + NUM_AUXILIARY_PROCS; i++)
 	{
-		uint32 event = wait_event_of(i);
+		uint32 event = shmem_wait_event_of(i);
 
 		if (event == WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
 			event == WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE || is_of_class(event, PG_WAIT_LOCK) ||
@@ -491,7 +486,7 @@ void receiver_clear_way(void)
 bool receiver_is_replay_waiting(void)
 {
 	for (int i = MaxBackends; i < MaxBackends + NUM_AUXILIARY_PROCS; i++)
-		if (wait_event_of(i) == WAIT_EVENT_RECOVERY_WAL_STREAM)
+		if (shmem_wait_event_of(i) == WAIT_EVENT_RECOVERY_WAL_STREAM)
 			return true;
 	return false;
 }
@@ -531,7 +526,7 @@ bool receiver_describe(struct steward_facts *facts)
 	facts->is_streaming = copy.is_streaming;
 	facts->received.lsn = GetWalRcvFlushRecPtr(NULL, &facts->received.timeline);
 	/* A slow disk here is no reason to blame the primary. */
-	facts->received_ms = copy.procno != NO_PROC && is_of_class(wait_event_of(copy.procno), PG_WAIT_IO)
+	facts->received_ms = copy.procno != NO_PROC && is_of_class(shmem_wait_event_of(copy.procno), PG_WAIT_IO)
 							 ? facts->now_ms
 							 : copy.received_ms;
 	return copy.is_parked && copy.permit.term == 0;

@@ -219,9 +219,7 @@ static void override_settings(void)
 											 {"statement_timeout", "0"}, {"transaction_timeout", "0"},
 											 {"lock_timeout", "0"}};
 
-	for (size_t i = 0; i < lengthof(settings); i++)
-		if (GetConfigOption(settings[i][0], true, false) != NULL)
-			SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
+	worker_apply_settings(settings, lengthof(settings));
 }
 
 void senders_admit(Port *port, uint32 node_id, const char *request)

@@ -36,7 +36,7 @@
 
 Tracking tracking;
 const DoomedReason lost_transaction = {"transaction was rolled back because the primary has changed",
-									   "None of its changes to replicated tables were committed."};
+									   "None of its replicated changes were committed."};
 
 static void (*ready_callback)(void);
 static bool has_copy_ended;

@@ -64,15 +64,10 @@ static struct
 
 /* ---------------------------------------------------------------- waiting for long transactions */
 
-static uint32 wait_event_of(int procno)
-{
-	return *(volatile uint32 *) &GetPGProcByNumber(procno)->wait_event_info;
-}
-
 /* Such a wait need never end, as for the standby of a leader election. */
 static bool is_waiter(int procno)
 {
-	uint32 event = wait_event_of(procno);
+	uint32 event = shmem_wait_event_of(procno);
 
 	return event == (PG_WAIT_LOCK | LOCKTAG_ADVISORY) || event >> 24 == PG_WAIT_EXTENSION >> 24;
 }
@@ -234,7 +229,7 @@ bool drain_has_work(uint64 limit_ms)
 		if (!is_worth_waiting_for(i, now - draining.held_ms))
 			continue;
 		n_busy++;
-		awaits_client |= wait_event_of(i) == WAIT_EVENT_CLIENT_READ;
+		awaits_client |= shmem_wait_event_of(i) == WAIT_EVENT_CLIENT_READ;
 	}
 	if (n_busy + n_writers != draining.n_unfinished)
 		draining.progress_ms = now;

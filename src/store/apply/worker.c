@@ -32,6 +32,7 @@
 #include "store/shared/injection.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
+#include "store/shared/log_segments.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -325,34 +326,10 @@ static bool collect_batch(ApplyWorker *apply)
 	return false;
 }
 
-/*
- * Keeps prepared segment files ready for the log: a piece of a file at a time, so that no entry waits for a whole one.
- * True: there is more to do.
- */
-static bool prepare_segments(ApplyWorker *apply)
+/* In physical mode the WAL keeper does this, because it also runs on a standby. */
+static bool prepare_segments(void)
 {
-	uint64 log_bytes = pg_atomic_read_u64(&paxos_shared->log_bytes);
-	struct plog_options options = {.segment_bytes = (uint64) paxoskv_segment_size, .min_free_segments = 2};
-	struct plog_error error;
-	char directory[MAXPGPATH];
-	bool more;
-
-	/* In physical mode the WAL keeper does this, because it also runs on a standby. */
-	if (paxoskv_physical)
-	{
-		apply->prepared = true;
-		return false;
-	}
-	if (log_bytes == 0 || (apply->prepared && apply->prepared_at_log_bytes == log_bytes))
-		return false;
-	paxoskv_settings_log_directory(directory);
-	if (plog_prepare_piece(directory, file_ops_posix(), &options, &apply->preparation, &more, &error) !=
-			PLOG_OK &&
-		log_limit_pass(&apply->preparing, clock_ms(), NULL))
-		ereport(LOG, (errmsg("paxoskv could not preallocate log segments: %s", error.message)));
-	apply->prepared = !more;
-	apply->prepared_at_log_bytes = log_bytes;
-	return more;
+	return !paxoskv_physical && log_segments_prepare();
 }
 
 static void detach(int code, Datum arg)
@@ -459,13 +436,13 @@ void paxoskv_apply_main(Datum arg)
 			MemoryContextReset(apply->batch_context);
 			MemoryContextSwitchTo(apply->batch_context);
 			/* M45: by going on at once, apply would reach each early commit before its receipt is there. */
-			if (!prepare_segments(apply) && is_drained &&
+			if (!prepare_segments() && is_drained &&
 				pg_atomic_read_u64(&primary_board->early_slot) >= apply->state.applied)
 				apply_wait(2 * EARLY_COMMIT_GATHER_MS);
 			continue;
 		}
-		if (prepare_segments(apply))
+		if (prepare_segments())
 			continue;
-		apply_wait(apply->prepared ? -1 : 1000);
+		apply_wait(paxoskv_physical || log_segments_are_ready() ? -1 : 1000);
 	}
 }

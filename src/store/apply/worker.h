@@ -55,10 +55,6 @@ typedef struct ApplyWorker
 	struct log_limit over;    /* and is over: the next one is said at once, unless it comes and goes */
 	bool stopped;             /* at a slot, until that is applied (T4) */
 	struct log_limit stopping;
-	struct log_limit preparing;
-	uint64 prepared_at_log_bytes; /* log size when segments were last prepared */
-	bool prepared;
-	struct plog_preparation preparation; /* the file that is being prepared */
 } ApplyWorker;
 
 /* ---- apply/wait.c */

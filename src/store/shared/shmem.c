@@ -383,6 +383,11 @@ void shmem_wake_proc(int procno)
 		SetLatch(compat_proc_latch(procno));
 }
 
+uint32 shmem_wait_event_of(int procno)
+{
+	return *(volatile uint32 *) &GetPGProcByNumber(procno)->wait_event_info;
+}
+
 void shmem_wake_consensus(void)
 {
 	shmem_wake_proc((int) pg_atomic_read_u32(&paxos_shared->consensus_procno));

@@ -379,6 +379,7 @@ extern void shmem_wake_apply(void);
 extern void shmem_await_slot(uint64 slot);
 extern bool shmem_apply_is_awaited(void);
 extern void shmem_wake_proc(int procno);
+extern uint32 shmem_wait_event_of(int procno);
 /* The apply worker is to make what it has committed durable now; flushed_slot says when it has. */
 extern void shmem_ask_for_flush(void);
 

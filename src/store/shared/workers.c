@@ -181,7 +181,7 @@ BackgroundWorkerHandle *worker_launch_job(WorkerId id, uint32 argument)
 
 /* ---------------------------------------------------------------- settings */
 
-static void override_settings(const WorkerSetting *settings, int n)
+void worker_apply_settings(const WorkerSetting *settings, int n)
 {
 	for (int i = 0; i < n && settings[i][0] != NULL; i++)
 		if (GetConfigOption(settings[i][0], true, false) != NULL) /* not all majors have all */
@@ -212,8 +212,8 @@ void worker_override_settings(const WorkerSetting *own, int n)
 
 	/* ALTER DATABASE ... SET session_authorization or role would make it somebody without rights. */
 	SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
-	override_settings(common, lengthof(common));
-	override_settings(own, n);
+	worker_apply_settings(common, lengthof(common));
+	worker_apply_settings(own, n);
 }
 
 /* Neither a lost majority nor a locked table may keep such a worker from its other duties. */
@@ -225,7 +225,7 @@ static void limit_waits(void)
 	if (own_type()->election_timeouts == 0)
 		return;
 	snprintf(timeout, sizeof(timeout), "%dms", own_type()->election_timeouts * paxoskv_election_timeout);
-	override_settings(settings, lengthof(settings));
+	worker_apply_settings(settings, lengthof(settings));
 }
 
 bool worker_reload_settings(void)

@@ -96,6 +96,8 @@ typedef const char *const WorkerSetting[2];
  * ... SET say; n more of its own.
  */
 extern void worker_override_settings(const WorkerSetting *own, int n);
+/* Overrides only these, and skips those that this major version lacks. */
+extern void worker_apply_settings(const WorkerSetting *settings, int n);
 
 /* Reads the configuration files again if that was asked for; whether it was. */
 extern bool worker_reload_settings(void);

@@ -36,17 +36,18 @@ use Test::More;
 
 our @EXPORT_OK = qw(ask check outcome send_all);
 
+sub tls_settings
+{
+	my $files = PaxosKV::Certificates->new;
+	$files->ca('server');
+	return "ssl = on\nssl_cert_file = '${\$files->file('server.crt')}'\nssl_key_file = '${\$files->file('server.key')}'\n";
+}
+
 # The options are those of PaxosKV::Cluster, and tls => 1 encrypts the connections of relays and of pgbench.
 sub new
 {
 	my ($class, %options) = @_;
-	my $settings = PaxosKV::Config::deviations('moving') . ($options{conf} // '');
-	if ($options{tls})
-	{
-		my $files = PaxosKV::Certificates->new;
-		$files->ca('server');
-		$settings .= "ssl = on\nssl_cert_file = '${\$files->file('server.crt')}'\nssl_key_file = '${\$files->file('server.key')}'\n";
-	}
+	my $settings = PaxosKV::Config::deviations('moving') . ($options{conf} // '') . ($options{tls} ? tls_settings() : '');
 	my $self = $class->SUPER::new(%options, conf => $settings);
 	$self->change(q{
 		GRANT paxoskv_writer, paxoskv_locker TO app;

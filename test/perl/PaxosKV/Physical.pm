@@ -13,7 +13,6 @@ use warnings;
 
 use parent 'PaxosKV::Moving';
 
-use PaxosKV::Certificates;
 use PaxosKV::Moving qw(send_all);
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -24,12 +23,7 @@ sub new
 {
 	my ($class, %options) = @_;
 	my $settings = PaxosKV::Config::deviations('physical') . "paxoskv.physical = on\n" . ($options{conf} // '');
-	if ($options{tls})
-	{
-		my $files = PaxosKV::Certificates->new;
-		$files->ca('server');
-		$settings .= "ssl = on\nssl_cert_file = '${\$files->file('server.crt')}'\nssl_key_file = '${\$files->file('server.key')}'\n";
-	}
+	$settings .= PaxosKV::Moving::tls_settings() if $options{tls};
 	my $self = PaxosKV::Cluster::new($class, %options, conf => $settings, start => 0);
 	$self->permit_replacing(grep { $_ != 1 } $self->ids);
 	$options{prepare}->($self) if $options{prepare};
