@@ -85,6 +85,8 @@ static void choose_theme(uint64_t seed)
 	world.pace_percent = 100 - 25 * below(4);
 	world.write_percent = 5u << below(5);
 	world.has_pulses = chance(50);
+	/* PostgreSQL resets all unlogged tables before it ends recovery. */
+	world.promotion_ms = seed % 32 == 31 ? 5 * DEFAULT_TIMEOUT_MS : 0;
 }
 
 /* The seed's data may have a history of its own, and the others may begin as copies of it. */
@@ -162,7 +164,7 @@ static bool has_recovered(void)
 
 static void recover(void)
 {
-	uint64_t deadline_ms = world.now_ms + RECOVERY_MAX_MS;
+	uint64_t deadline_ms = world.now_ms + RECOVERY_MAX_MS + 5 * world.promotion_ms;
 
 	TRACE(NULL, "the faults end");
 	world.is_calm = true;
@@ -195,6 +197,7 @@ static void time_failover(void)
 	Wal before = node_of(control->primary_id)->data.written;
 
 	TRACE(victim, "has the last fault");
+	world.promotion_ms = 0;
 	if (kills)
 		server_stop(victim, chance(50) ? below(3000) : 10000);
 	else

@@ -228,6 +228,7 @@ static void perform(struct node *node, enum steward_action action, const struct 
 			break;
 		case ACTION_PROMOTE:
 			server->term = server->control.term;
+			server->promoted_ms = world.now_ms + world.promotion_ms;
 			break;
 		case ACTION_RECOUNT:
 			server->is_admitting = server->is_draining = false;

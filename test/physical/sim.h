@@ -99,6 +99,7 @@ struct server
 	uint64_t source_term;
 	uint64_t connection;
 	struct sender *upstream;
+	uint64_t promoted_ms;
 	uint64_t received_ms;
 	enum stream_verdict verdict;
 	uint64_t verdict_term;
@@ -190,6 +191,7 @@ struct world
 	uint32_t fault_interval_ms;
 	uint32_t ambush_percent;
 	uint32_t pace_percent;
+	uint32_t promotion_ms;
 	uint32_t write_percent;
 	uint32_t timeout_ms;
 	bool has_pulses;

@@ -148,6 +148,7 @@ static void replay(struct node *node)
 	struct data *data = &node->data;
 
 	server->replayed = wal_at(data->flushed, lsn_of(server->replayed) + 1 + below(50));
+	server->received_ms = clock_of(node);
 	if (chance(20) && lsn_of(server->replayed) >= lsn_of(data->needed))
 	{
 		data->needed = server->replayed;
@@ -208,7 +209,7 @@ void run_standby(struct node *node)
 		server->receiver = RECEIVER_PARKED;
 	if (server->is_cloning && server->clone == JOB_PENDING)
 		copy_primary(node);
-	if (server->term != 0 && proceeds(node, STALL_FLUSH))
+	if (server->term != 0 && world.now_ms >= server->promoted_ms && proceeds(node, STALL_FLUSH))
 		promote(node);
 }
 

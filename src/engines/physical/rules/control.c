@@ -198,6 +198,12 @@ static bool is_half(const struct control *control, uint32_t places)
 			   control->next_voters.size;
 }
 
+static bool has_unusable_data(const struct control *control, int place)
+{
+	return control_has_flag(control, place, REPORT_IS_DAMAGED) ||
+		   (control_has_flag(control, place, REPORT_VOTES) && !is_candidate(control, place));
+}
+
 /* With two or four voters, damage to half of them would block all elections.  The other half then has all that was acknowledged. */
 static bool wins_despite_damage(const struct control *control, int place)
 {
@@ -205,7 +211,7 @@ static bool wins_despite_damage(const struct control *control, int place)
 	uint32_t others = (control->voters.places | control->next_voters.places) & ~supporters;
 
 	for (int i = 0; i < (int) control->config.n_members; i++)
-		if ((others >> i & 1) != 0 && !control_has_flag(control, i, REPORT_IS_DAMAGED))
+		if ((others >> i & 1) != 0 && !has_unusable_data(control, i))
 			return false;
 	return is_half(control, supporters);
 }

@@ -11,8 +11,12 @@
 #define SUCCESSOR_GRACE_MS 1000
 /* Before it resigns or restarts, a primary gives its last commits and replies this long. */
 #define LINGER_MS 300
-/* How long a rewind waits for other nodes to establish the term, which they may need a rewind for too. */
-#define REWIND_GRACE_TIMEOUTS 5
+/* See may_risk_data(). */
+#define REWIND_SHORT_TIMEOUTS 5
+#define REWIND_LONG_TIMEOUTS 30
+/* See has_had_its_chance(). */
+#define PROMOTION_TIMEOUTS 60
+#define ADMISSION_TIMEOUTS 2
 #define CLONE_PAUSE_MIN_MS 500
 #define CLONE_PAUSE_MAX_MS 30000
 #define RELIEF_PAUSE_MS 10000
@@ -40,7 +44,7 @@ static uint32_t bit_of(const struct control *control, uint32_t node_id)
 	return place >= 0 ? 1u << place : 0;
 }
 
-/* The places of the other live members that have that flag in their reports. */
+/* The places of the other live members that have any of these flags in their reports. */
 static uint32_t others_with(const struct turn *t, enum report_flag flag)
 {
 	uint32_t places = 0;
@@ -167,12 +171,19 @@ static bool should_clone(const struct turn *t)
 		   t->facts->now_ms >= t->steward->clone_due_ms;
 }
 
-/* A failed rewind costs the data.  Until the term is established, that may be one of only two copies of a commit. */
+/*
+ * A failed rewind costs the data.  Until the term is established, that may be one of only two copies of a commit.  So the node waits, and
+ * much longer if the others seem able to establish it by streaming.  A report can be stale, so neither wait is endless.
+ */
 static bool may_risk_data(const struct turn *t)
 {
-	return t->control->is_established ||
-		   !voters_have_majority(t->control->next_voters, t->facts->live & ~(1u << t->place)) ||
-		   has_lasted(t, t->steward->term_ms, (uint64_t) REWIND_GRACE_TIMEOUTS * t->facts->timeout_ms);
+	uint32_t others = t->facts->live & ~(1u << t->place);
+	uint32_t able = others & ~others_with(t, REPORT_VOTES | REPORT_IS_DAMAGED | REPORT_IS_CUT_OFF);
+	uint64_t timeouts =
+		voters_have_majority(t->control->next_voters, able) ? REWIND_LONG_TIMEOUTS : REWIND_SHORT_TIMEOUTS;
+
+	return t->control->is_established || !voters_have_majority(t->control->next_voters, others) ||
+		   has_lasted(t, t->steward->term_ms, timeouts * t->facts->timeout_ms);
 }
 
 /* pg_rewind copies the primary's WAL before it removes any file. */
@@ -222,10 +233,18 @@ static bool has_other_voters(const struct turn *t)
 	return t->control->generation != t->steward->generation;
 }
 
+/* A promotion can take long, and any other winner would have to do the same work.  The standbys then need time to log in. */
+static bool has_had_its_chance(const struct turn *t)
+{
+	uint64_t timeouts = t->facts->is_in_recovery ? PROMOTION_TIMEOUTS : ADMISSION_TIMEOUTS;
+
+	return has_lasted(t, t->steward->promotion_ms, timeouts * t->facts->timeout_ms);
+}
+
 /* Resigning costs a restart, so it is only worth it if the others can go on without this node. */
 static bool should_resign(const struct turn *t)
 {
-	return t->facts->is_stopping || others_have_majority(t, REPORT_IS_CUT_OFF) ||
+	return t->facts->is_stopping || (others_have_majority(t, REPORT_IS_CUT_OFF) && has_had_its_chance(t)) ||
 		   (t->facts->is_unfit && others_have_majority(t, REPORT_IS_READY));
 }
 
@@ -337,6 +356,8 @@ static void enter(const struct turn *t, enum steward_state state)
 			steward->clone_pause_ms = CLONE_PAUSE_MAX_MS;
 		steward->clone_due_ms = facts->now_ms + steward->clone_pause_ms;
 	}
+	if (state == STEWARD_PROMOTING || steward->state == STEWARD_PROMOTING)
+		steward->promotion_ms = facts->now_ms;
 	if (state == STEWARD_DRAINING)
 		steward->transfer_slot = t->control->transfer_slot;
 	else if (state != STEWARD_RELEASING && !(state == STEWARD_DEPOSED && steward->state == STEWARD_RELEASING))

@@ -106,7 +106,7 @@ struct steward_facts
 	enum stream_verdict verdict;   /* of the primary of control->term */
 	bool is_streaming;
 	struct wal_position received;
-	uint64_t received_ms; /* when WAL last arrived; now, while the receiver is writing it */
+	uint64_t received_ms; /* when WAL last arrived; now, while it is being written or replayed */
 	enum job_state clone;
 	bool has_just_rewound; /* or tried to, so another attempt should wait */
 
@@ -147,6 +147,7 @@ struct steward
 	uint64_t clone_pause_ms;
 
 	/* As the primary */
+	uint64_t promotion_ms; /* when that began, and later when it ended */
 	uint32_t sent_timeout_ms;
 	uint64_t
 		shortened_ms; /* the others may go by a shorter timeout than that of any renewal sent before this */
