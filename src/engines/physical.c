@@ -32,7 +32,7 @@ const Controller physical_controller = {
 	.command_is_done = board_command_is_done,
 	.adjust_plan = board_adjust_plan,
 	.permits = board_permits,
-	.applied_slot = board_applied_slot,
+	.folded_slot = board_folded_slot,
 	.read_term = board_read_term,
 };
 

@@ -137,11 +137,6 @@ char *physical_read_trouble(void)
 	return sentence;
 }
 
-uint64 board_applied_slot(void)
-{
-	return node_file->applied_slot;
-}
-
 uint32 board_read_term(uint64 *term)
 {
 	const struct control *control = physical_read_control();
@@ -151,6 +146,17 @@ uint32 board_read_term(uint64 *term)
 }
 
 /* ---------------------------------------------------------------- folding */
+
+/* A node that joins with a new log starts counting again. */
+uint64 board_folded_slot(const struct paxos_id *store_id)
+{
+	if (!paxos_id_equal(&node_file->store_id, store_id))
+	{
+		node_file->folded_slot = 0;
+		node_file->store_id = *store_id;
+	}
+	return node_file->folded_slot;
+}
 
 void board_begin(const struct paxos_config *config)
 {
@@ -210,6 +216,7 @@ void board_fold(uint64 slot, const struct paxos_entry *entry)
 /* Most entries are users' commands, which need not wake the steward. */
 uint64 board_publish(uint64 first_slot)
 {
+	node_file->folded_slot = Max(node_file->folded_slot, folded.slot);
 	if (has_changed || first_slot != physical_board->first_slot)
 	{
 		LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);

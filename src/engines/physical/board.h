@@ -128,7 +128,7 @@ extern bool board_next_command(struct operation *operation);
 extern void board_command_is_done(void);
 extern void board_adjust_plan(struct plan_view *view);
 extern bool board_permits(const struct paxos_config *next);
-extern uint64 board_applied_slot(void);
+extern uint64 board_folded_slot(const struct paxos_id *store_id);
 extern uint32 board_read_term(uint64 *term);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_BOARD_H */

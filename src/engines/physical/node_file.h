@@ -28,8 +28,9 @@ typedef enum RejoinPhase
 typedef struct NodeFile
 {
 	uint64 magic;
-	struct paxos_id cluster_id; /* to which the next four refer */
-	uint64 applied_slot;        /* as of the last time that the node was the primary */
+	struct paxos_id store_id; /* of the log to which the next one refers */
+	uint64 folded_slot;
+	struct paxos_id cluster_id; /* to which the next three refer */
 	uint64 term;                /* the last one whose WAL the node may have written or received, or 0 */
 	volatile struct wal_position acknowledged;
 	struct wal_position excused;

@@ -13,6 +13,7 @@
 
 #include "access/twophase.h"
 #include "access/xlog.h"
+#include "access/xlogrecovery.h"
 #include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
@@ -32,6 +33,7 @@
 
 /* Set in the environment of a postmaster that has restarted itself. */
 #define RESTARTED "PAXOSKV_RESTARTED"
+#define LOWER_SIGNAL_FILE "paxoskv_lower.signal"
 #define POLL_MS 20
 #define FAILURE_PAUSE_MS 1000
 /* A new postmaster has to write postmaster.pid before it loads this library, and exits for good if it cannot. */
@@ -53,6 +55,7 @@ static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
 static Restarts *restarts;
 static volatile sig_atomic_t is_stopped = false;
 static struct sigaction server_actions[NSIG];
+static int n_lives = 0;
 static char **arguments;
 static int first_output[2];
 /* The value of NOTIFY_SOCKET, or NULL, and its first character. */
@@ -129,7 +132,7 @@ static void at_exit(int code, Datum argument)
 {
 	if (restarts->requester != 0)
 		execute_again(0);
-	else if (code != 0 && restarts->has_run && restart_after_crash)
+	else if (code != 0 && ((restarts->has_run && restart_after_crash) || postmaster_lacks_resources()))
 		execute_again(FAILURE_PAUSE_MS);
 }
 
@@ -212,8 +215,7 @@ static bool raise_resources(bool is_dry_run)
 				 errhint("Start it once with paxoskv.physical off, and \"wal_level\" set to \"replica\".")));
 	n += raise_to("max_connections", MaxConnections, file->MaxConnections, is_dry_run);
 	n += raise_to("max_worker_processes", max_worker_processes, file->max_worker_processes, is_dry_run);
-	n += raise_to("max_wal_senders", max_wal_senders, Max(file->max_wal_senders, SENDERS_AND_SLOTS_MIN),
-				  is_dry_run);
+	n += raise_to("max_wal_senders", max_wal_senders, file->max_wal_senders, is_dry_run);
 	n += raise_to("max_prepared_transactions", max_prepared_xacts, file->max_prepared_xacts, is_dry_run);
 	n += raise_to("max_locks_per_transaction", max_locks_per_xact, file->max_locks_per_xact, is_dry_run);
 	return n > 0;
@@ -222,6 +224,13 @@ static bool raise_resources(bool is_dry_run)
 bool postmaster_lacks_resources(void)
 {
 	return raise_resources(true);
+}
+
+/* The postmaster keeps its settings after a backend's crash, and "hot_standby" is only meant to be off until the first promotion. */
+bool postmaster_has_stale_settings(void)
+{
+	return (GetRecoveryPauseState() != RECOVERY_NOT_PAUSED && postmaster_lacks_resources()) ||
+		   (!EnableHotStandby && n_lives > 1);
 }
 
 /* U6, U9: neither a configuration file nor ALTER SYSTEM can change these. */
@@ -256,7 +265,12 @@ static void override_settings(void)
 	if (wal_level < WAL_LEVEL_REPLICA)
 		override("wal_level", "replica");
 	(void) raise_to("max_replication_slots", max_replication_slots, SENDERS_AND_SLOTS_MIN, false);
-	(void) raise_resources(false);
+	(void) raise_to("max_wal_senders", max_wal_senders, SENDERS_AND_SLOTS_MIN, false);
+	/* Only a promotion can lower the values in the WAL, and only a standby that takes no connections can get there with lower ones. */
+	if (unlink(LOWER_SIGNAL_FILE) == 0)
+		override("hot_standby", "off");
+	else
+		(void) raise_resources(false);
 }
 
 /* ---------------------------------------------------------------- starting */
@@ -284,8 +298,8 @@ void postmaster_start(void)
 	save_command_line();
 	if (node_file->phase != REJOIN_NONE)
 		rejoin();
-	prepare_restarts();
 	override_settings();
+	prepare_restarts();
 }
 
 void postmaster_start_as_standby(void)
@@ -296,6 +310,7 @@ void postmaster_start_as_standby(void)
 		ereport(FATAL,
 				(errcode_for_file_access(), errmsg("could not create file \"%s\": %m", STANDBY_SIGNAL_FILE)));
 	(void) close(file);
+	n_lives++;
 	timelines_block_promotion();
 	timelines_drop_last_fillers();
 }

@@ -17,6 +17,8 @@ extern void postmaster_start_as_standby(void);
 extern void postmaster_note_running(void);
 /* Whether replay needs higher settings than this server has.  A restart raises them. */
 extern bool postmaster_lacks_resources(void);
+/* Whether this standby needs a restart to replay, or to accept connections. */
+extern bool postmaster_has_stale_settings(void);
 /* SIGINT requests a fast shutdown first, and SIGQUIT an immediate one.  If the server is being stopped anyway, it stays down. */
 pg_noreturn extern void postmaster_restart(int signal_number);
 

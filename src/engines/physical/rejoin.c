@@ -25,6 +25,7 @@
 #include "engines/physical/rejoin.h"
 #include "engines/physical/tunnel.h"
 #include "store/shared/settings.h"
+#include "store/shared/vitals.h"
 
 #define STAGE NODE_DIRECTORY "/stage"
 /* pg_wal and each tablespace can be on a file system of its own, so they have their stages inside them. */
@@ -189,8 +190,10 @@ static void redo_tablespace(XLogReaderState *record)
 			(errmsg("paxoskv is creating a tablespace in \"%s\", because another server uses its directory",
 					location)));
 	}
-	make_directory(join(location, TABLESPACE_VERSION_DIRECTORY));
+	/* The link comes first, or after a crash the directory would seem to be another server's. */
+	make_directory(location);
 	make_link(location, psprintf(TABLESPACES "/%u", create->ts_id));
+	make_directory(join(location, TABLESPACE_VERSION_DIRECTORY));
 	fsync_fname(location, true);
 	fsync_fname(TABLESPACES, true);
 }
@@ -341,22 +344,63 @@ static bool prepare_tablespace(char *row)
 		   (!exists(join(path, TABLESPACE_VERSION_DIRECTORY)) && pg_mkdir_p(path, pg_dir_create_mode) == 0);
 }
 
+/* These are only recycled files, which can take as much space as "max_wal_size". */
+static void remove_future_segments(int segment_bytes)
+{
+	ListCell *cell;
+
+	foreach (cell, names_in(XLOGDIR))
+	{
+		TimeLineID timeline;
+		XLogSegNo segment;
+
+		if (!IsXLogFileName((char *) lfirst(cell)))
+			continue;
+		XLogFromFileName((char *) lfirst(cell), &timeline, &segment, segment_bytes);
+		if (segment > node_file->replayed.lsn / segment_bytes)
+			remove_tree(join(XLOGDIR, lfirst(cell)));
+	}
+}
+
+/* pg_rewind copies all of the primary's pg_wal before it removes any file, and a dry run does not notice that this cannot fit. */
+static bool has_room_for(List *wal_files)
+{
+	uint64 bytes = 0;
+	ListCell *cell;
+
+	foreach (cell, wal_files)
+		if (!exists(join(XLOGDIR, strchr(lfirst(cell), ' ') + 1)))
+			bytes += strtou64(lfirst(cell), NULL, 10);
+	if (!disk_has_less_than(XLOGDIR, bytes, 1))
+		return true;
+	ereport(LOG,
+			(errcode(ERRCODE_DISK_FULL), errmsg("paxoskv cannot rewind the data directory for lack of space"),
+			 errdetail("The primary's WAL would take another " UINT64_FORMAT " MB.", bytes >> 20),
+			 errhint("To avoid clones, leave room for twice \"max_wal_size\" in \"" XLOGDIR "\".")));
+	return false;
+}
+
 /* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
 static RejoinPhase rewind_data(void)
 {
 	struct control *control = palloc(sizeof(*control));
 	ControlFileData *file = read_control_file();
 	List *tablespaces;
+	List *wal_files;
 	ListCell *cell;
 
 	if (file->state != DB_SHUTDOWNED_IN_RECOVERY ||
 		!control_decode(control, node_file->control, node_file->control_length) ||
-		!is_source_ready(control) || !list_tablespaces(control, &tablespaces))
+		!is_source_ready(control) || !list_tablespaces(control, &tablespaces) ||
+		!tunnel_query(control, "SELECT concat(size, ' ', name) FROM pg_ls_waldir()", &wal_files))
 		return REJOIN_NONE;
 	foreach (cell, tablespaces)
 		if ((node_file->cannot_rewind = !prepare_tablespace(lfirst(cell))))
 			return REJOIN_NONE;
 	remove_stage();
+	remove_future_segments((int) file->xlog_seg_size);
+	if ((node_file->cannot_rewind = !has_room_for(wal_files)))
+		return REJOIN_NONE;
 	enter(REJOIN_UNDO);
 	stage_data(file);
 	/* A failure of the real run costs the data, so a dry run first reads all that it will need.  A lost connection must not cost a clone. */
@@ -431,17 +475,19 @@ bool rejoin_stage_clone(const struct control *control)
 							 "--checkpoint=fast", psprintf("--waldir=%s/" WAL_STAGE, DataDir));
 	List *tablespaces;
 	ListCell *cell;
-	bool is_staged;
 
 	remove_stage();
 	if (!list_tablespaces(control, &tablespaces))
 		return false;
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));
-	is_staged = tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums")));
-	if (!is_staged)
-		remove_stage();
-	return is_staged;
+	if (tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums"))))
+		return true;
+	remove_stage();
+	foreach (cell, tablespaces)
+		if (locate(lfirst(cell)) != NULL)
+			remove_tree(join(locate(lfirst(cell)), INNER_STAGE));
+	return false;
 }
 
 void rejoin_order_install(void)

@@ -125,6 +125,9 @@ static void describe_standby(StewardWorker *worker)
 
 	facts->position.lsn = GetXLogReplayRecPtr(&facts->position.timeline);
 	facts->received = position_max(facts->received, facts->position);
+	/* PostgreSQL launches no receiver while replay has a backlog, which is no reason to blame the primary. */
+	if (!position_equals(facts->position, worker->position))
+		facts->received_ms = facts->now_ms;
 	worker->position = facts->position;
 	if (is_parked && worker->steward.state != STEWARD_PROMOTING && worker->steward.state != STEWARD_CLONING)
 		take_stock(worker);
@@ -171,7 +174,6 @@ static void describe_primary(StewardWorker *worker)
 		worker->sampled_lsn = worker_wal_end();
 	}
 	facts->applied_slot = worker->flushed_slot;
-	node_file->applied_slot = Max(node_file->applied_slot, worker->sampled_slot);
 	facts->has_commits = primary_has_writers();
 	facts->drain = worker->drain;
 	facts->relief = switchover_find_relief(facts);
@@ -216,7 +218,7 @@ static void adopt_node_file(const struct control *control)
 	if (paxos_id_equal(&node_file->cluster_id, &control->config.cluster_id))
 		return;
 	node_file->acknowledged = node_file->excused = (struct wal_position){0};
-	node_file->term = node_file->applied_slot = 0;
+	node_file->term = 0;
 	node_file->cluster_id = control->config.cluster_id;
 }
 
@@ -250,6 +252,8 @@ static void stop_clone(StewardWorker *worker)
 		while (waitpid(-worker->clone_job, NULL, 0) > 0)
 			continue;
 	worker->clone_job = 0;
+	/* A rewind needs less space, and whatever has ruled it out may have passed. */
+	node_file->cannot_rewind = false;
 	physical_set_trouble("This node could not clone the primary, and will retry. See its server log.");
 }
 

@@ -194,11 +194,13 @@ pg_noreturn static void serve(const struct control *control, int client)
 	for (;;)
 	{
 		struct pollfd sockets[] = {{client, POLLIN, 0}, {link.socket, POLLIN, 0}};
-		ssize_t n;
+		ssize_t n = link_read(&link, bytes, sizeof(bytes));
 
-		while ((n = link_read(&link, bytes, sizeof(bytes))) > 0 && write_all(client, bytes, n))
-			continue;
-		if (n != 0 || (poll(sockets, lengthof(sockets), SILENCE_TIMEOUT_MS) == 0 && !is_source_alive()))
+		if (n < 0 || !write_all(client, bytes, n))
+			_exit(0);
+		/* The program's replies must also get through while the primary never pauses, or its sender would time out. */
+		if (poll(sockets, lengthof(sockets), n > 0 ? 0 : SILENCE_TIMEOUT_MS) == 0 && n == 0 &&
+			!is_source_alive())
 			_exit(0);
 		if (sockets[0].revents == 0)
 			continue;

@@ -20,8 +20,8 @@
 #include "engines/physical/board.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
-#include "libs/log/log.h"
 #include "store/shared/clock.h"
+#include "store/shared/log_segments.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/vitals.h"
@@ -36,9 +36,7 @@
 typedef struct WalKeeper
 {
 	uint64 synced_ms;
-	uint64 prepared_at_log_bytes;
-	struct plog_preparation preparation;
-	struct log_limit preparation_errors;
+	bool has_moved;
 	struct log_limit give_ups;
 } WalKeeper;
 
@@ -74,14 +72,19 @@ static uint64 retention_limit(uint64 retained)
 	return limit;
 }
 
-/* The next checkpoint saves the slot. */
-static void advance_slot(WalKeeper *keeper, XLogRecPtr own_redo)
+/*
+ * A rewind has the slot created anew, at this node's own checkpoint, so its first move can be backward.  Later ones must not be, because a
+ * running checkpoint would invalidate the slot.  The next checkpoint saves it.
+ */
+static void move_slot(WalKeeper *keeper, XLogRecPtr own_redo)
 {
 	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetFlushRecPtr(NULL);
 	XLogRecPtr kept = MyReplicationSlot->data.restart_lsn;
-	XLogRecPtr wanted = Max(kept, Min(control_keep_lsn(physical_read_control()), own_redo));
+	XLogRecPtr needed = Min(control_keep_lsn(physical_read_control()), own_redo);
+	XLogRecPtr wanted = keeper->has_moved || needed == InvalidXLogRecPtr ? Max(kept, needed) : needed;
 	uint64 limit = retention_limit(end > kept ? end - kept : 0);
 
+	keeper->has_moved |= needed != InvalidXLogRecPtr;
 	if (end > wanted && end - wanted > limit)
 	{
 		if (end - limit <= own_redo && log_limit_pass(&keeper->give_ups, clock_ms(), NULL))
@@ -110,31 +113,10 @@ static void retain_wal(WalKeeper *keeper)
 	pg_atomic_write_u64(&physical_board->keep_lsn, redo);
 	if (MyReplicationSlot == NULL)
 		acquire_slot();
-	advance_slot(keeper, redo);
+	move_slot(keeper, redo);
 }
 
 /* ---------------------------------------------------------------- other chores */
-
-/* Otherwise the apply worker does this.  Returns whether there is more to do. */
-static bool prepare_log_segments(WalKeeper *keeper)
-{
-	uint64 log_bytes = pg_atomic_read_u64(&paxos_shared->log_bytes);
-	struct plog_options options = {.segment_bytes = (uint64) paxoskv_segment_size, .min_free_segments = 2};
-	struct plog_error error;
-	char directory[MAXPGPATH];
-	bool has_more;
-
-	if (log_bytes == keeper->prepared_at_log_bytes)
-		return false;
-	paxoskv_settings_log_directory(directory);
-	if (plog_prepare_piece(directory, file_ops_posix(), &options, &keeper->preparation, &has_more, &error) !=
-			PLOG_OK &&
-		log_limit_pass(&keeper->preparation_errors, clock_ms(), NULL))
-		ereport(LOG, (errmsg("paxoskv could not preallocate log segments: %s", error.message)));
-	if (!has_more)
-		keeper->prepared_at_log_bytes = log_bytes;
-	return has_more;
-}
 
 static bool is_disk_full(const char *path)
 {
@@ -148,17 +130,16 @@ static long take_turn(void *state, bool has_new_settings)
 
 	pg_atomic_write_u32(&physical_board->is_disk_full, is_full);
 	pg_atomic_write_u32(&physical_board->is_stopping, server_is_stopping());
-	/* Until then, the startup process may not have loaded the slots. */
 	if (!RecoveryInProgress() || HotStandbyActive())
-	{
 		postmaster_note_running();
-		if (!is_full || MyReplicationSlot != NULL || SearchNamedReplicationSlot(SLOT_NAME, true) != NULL)
-			retain_wal(keeper);
-	}
-	if (GetRecoveryPauseState() != RECOVERY_NOT_PAUSED && postmaster_lacks_resources())
+	/* Until replay has begun, the startup process may not have loaded the slots. */
+	if ((!RecoveryInProgress() || GetXLogReplayRecPtr(NULL) != InvalidXLogRecPtr) &&
+		(!is_full || MyReplicationSlot != NULL || SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
+		retain_wal(keeper);
+	if (postmaster_has_stale_settings())
 	{
 		ereport(LOG,
-				(errmsg("paxoskv is restarting the server to raise its settings to those of the primary")));
+				(errmsg("paxoskv is restarting the server to adapt its settings to those of the primary")));
 		postmaster_restart(SIGINT);
 	}
 	if (clock_ms() >= keeper->synced_ms + NOTE_SYNC_MS)
@@ -166,7 +147,8 @@ static long take_turn(void *state, bool has_new_settings)
 		node_file_sync();
 		keeper->synced_ms = clock_ms();
 	}
-	return prepare_log_segments(keeper) ? 0 : TURN_MS;
+	/* In other modes the apply worker does this, but it does not run on a standby. */
+	return log_segments_prepare() ? 0 : TURN_MS;
 }
 
 void paxoskv_wal_keeper_main(Datum argument)

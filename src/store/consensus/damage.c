@@ -52,8 +52,8 @@ static bool table_holds_what_is_missing(ConsensusWorker *consensus, uint64 appli
 void damage_settle(ConsensusWorker *consensus)
 {
 	const struct paxos_damage *damage = &consensus->state.paxos.damage;
-	uint64 applied =
-		controller != NULL ? controller->applied_slot() : pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 applied = controller != NULL ? controller->folded_slot(&consensus->state.store_id)
+										: pg_atomic_read_u64(&paxos_shared->applied_slot);
 	uint64 end = consensus->state.paxos.end;
 	struct plog_error error;
 	char detail[384];

@@ -199,6 +199,9 @@ void database_check(ConsensusWorker *consensus)
 		end = config->base.slot;
 	else
 		end = consensus->state.paxos.end;
+	/* The control state lies in the log's directory, so an old copy of that would agree with itself. */
+	if (controller != NULL)
+		applied = Max(applied, controller->folded_slot(&consensus->state.store_id));
 	if (applied > end && applied != consensus->state.restoring && !consensus->state.paxos.damage.damaged &&
 		!replaced)
 		refuse_database_ahead(consensus, applied);

@@ -41,8 +41,8 @@ typedef struct Controller
 	/* Whether the WAL voters are those of that configuration.  If not, the primary goes on to change them. */
 	bool (*permits)(const struct paxos_config *next);
 
-	/* D6: a slot that this node's tables are known to have applied, which they cannot tell during recovery. */
-	uint64 (*applied_slot)(void);
+	/* D3, D6: the last slot that was ever folded from the log with that ID, as noted outside its directory.  Call it before any fold. */
+	uint64 (*folded_slot)(const struct paxos_id *store_id);
 	/* For paxos_status(), in any process.  Returns the primary, or 0. */
 	uint32 (*read_term)(uint64 *term);
 } Controller;

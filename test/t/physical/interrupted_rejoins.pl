@@ -124,6 +124,18 @@ for my $phase (qw(staged moving))
 	is_whole($id, 'rewind', '... and does not cost the node its data');
 }
 
+# ---------------------------------------------------------------- the primary's WAL does not fit
+
+{
+	my $id = $cluster->settle;
+	my $huge = $cluster->node($cluster->diverge('UPDATE big SET n = 0'))->data_dir . '/pg_wal/sparse';
+	system_or_bail('truncate', '--size=8T', $huge);
+	$cluster->start($id);
+	ok($cluster->wait_for_log($id, qr/cannot rewind the data directory for lack of space/), 'a rewind that would fill the disk is not begun');
+	is_whole($id, 'clone', '... so the node keeps its data until it has a clone');
+	unlink $huge;
+}
+
 # ---------------------------------------------------------------- a stop wins
 
 {

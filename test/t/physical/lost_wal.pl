@@ -62,6 +62,28 @@ lose_commit(
 		system_or_bail('sh', '-ec', 'cd "$1"; rm -r base global pg_wal pg_xact paxoskv/pgsql_tmp_physical; mv "$2"/pgsql_tmp* paxoskv; mv "$2"/* .', 'sh', $data, $image);
 	});
 
+# ---------------------------------------------------------------- the log is put back from an image
+
+{
+	my ($id) = $cluster->standbys;
+	my $log = $cluster->node($id)->data_dir . '/paxoskv/pgsql_tmp_log';
+	$cluster->stop($id);
+	system_or_bail('cp', '-a', $log, "$image/old");
+	$cluster->start($id);
+	$cluster->settle;
+	$cluster->stop($id);
+	# Like a volume's snapshot, this keeps the inodes, by which the node would recognize a copy.
+	my $put_back = sub { system_or_bail('sh', '-ec', 'for f in "$1"/*; do [ -e "$2/${f##*/}" ] || rm "$f"; done; cp -a "$2/." "$1"', 'sh', $log, "$image/$_[0]") };
+	system_or_bail('cp', '-a', $log, "$image/current");
+	$put_back->('old');
+	$cluster->start($id);
+	ok($cluster->wait_for_log($id, qr/the database is ahead of the log/), 'a node notices that its log is an old copy');
+	$cluster->stop($id);
+	$put_back->('current');
+	$cluster->start($id);
+	$cluster->is_everywhere('SELECT count(*) FROM t', $total, '... and goes on with the original');
+}
+
 # ---------------------------------------------------------------- a promotion by hand
 
 my $primary = $cluster->settle;
@@ -107,5 +129,22 @@ $cluster->start($primary);
 $cluster->settle;
 $cluster->transfer($primary);
 $cluster->is_everywhere('SHOW max_connections', 150, "standbys raise max_connections to the primary's by themselves");
+
+my ($lowered, $other) = $cluster->standbys;
+$cluster->node($_)->append_conf('postgresql.conf', 'max_connections = 30') for $cluster->ids;
+append_to_file($cluster->node($lowered)->data_dir . '/paxoskv_lower.signal', '');
+$cluster->stop($lowered);
+$cluster->node($lowered)->launch;
+$cluster->settle;
+$cluster->wait_for('the transfer', sub { $cluster->try($other, "SELECT paxos_transfer_primary($lowered)")->{ok} });
+for my $id ($other, $primary)
+{
+	$cluster->settle;
+	$cluster->stop($id);
+	$cluster->start($id);
+}
+$cluster->is_everywhere('SHOW max_connections', 30, '... and it can be lowered again');
+$cluster->signal($lowered, 'KILL', $cluster->query($lowered, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'"));
+ok($cluster->wait_for_log($lowered, qr/restarting the server to adapt its settings/), '... and a crash makes that node a hot standby again');
 
 done_testing();
