@@ -100,7 +100,9 @@ GOALS = [
       for text, work, clients, unit, goal in (('TPC-B', 'tpcb', 8, RATE, 0.95), ('WAL of TPC-B', 'tpcb', 8, 'WAL bytes', 1.05),
                                               ('rows of pgbench -i', 'load', 1, RATE, 0.95), ('WAL of pgbench -i', 'load', 1, 'WAL bytes', 1.05))
       for way, system, baseline in (('direct', 'physical', 'synchronous'), ('relay / HAProxy', 'relay', 'haproxy'))),
-    *(row for fault, seconds in (('kill', 3), ('freeze', 5), ('partition', 5), ('switchover', 5), ('loaded-kill', 3)) for row in (
+    *(row for fault, seconds in (
+        ('kill', 3), ('loaded-kill', 3),
+        *((other, 5) for other in ('freeze', 'partition', 'sql-ports', 'shutdown', 'full-disk', 'process', 'standby', 'switchover'))) for row in (
         Row(f'physical mode, {fault}: seconds without writes', Key('physical', fault, 'physical', 3, 's'), goal=seconds),
         Row(f'physical mode, {fault}: lost commits', Key('physical', fault, 'physical', 3, 'lost'), goal=0))),
 
