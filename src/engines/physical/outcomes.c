@@ -109,7 +109,7 @@ static uint64 find_transaction(const struct remembered *remembered)
 		return 0;
 	xid = strtou64(pnstrdup(result.row.value, result.row.value_length), NULL, 10);
 	make_operations(operations, xid);
-	entry = command_as_entry(&(Command){operations, N_OPERATIONS});
+	entry = command_as_entry(&(Command){.operations = operations, .n_operations = N_OPERATIONS});
 	return request_judge(remembered, command_digest(&entry), 0, 0) == REQUEST_REPEATED ? xid : 0;
 }
 
