@@ -32,6 +32,8 @@
 #define INNER_STAGE "pgsql_tmp_stage"
 #define WAL_STAGE XLOGDIR "/" INNER_STAGE
 #define TABLESPACES "pg_tblspc"
+#define SLOT "pg_replslot/" SLOT_NAME
+#define SAVED_SLOT NODE_DIRECTORY "/slot"
 #define REWIND_ATTEMPTS 3
 
 /* These move as a whole.  The other directories are emptied at each start, except for "global" and pg_wal. */
@@ -279,6 +281,7 @@ static void unstage_data(void)
 	for (size_t i = 0; i < lengthof(directories); i++)
 		if (!exists(directories[i]))
 			move(join(STAGE, directories[i]), directories[i]);
+	move(SAVED_SLOT, SLOT);
 	move_entries(STAGE "/global", "global", "pg_control");
 	move_entries(WAL_STAGE, XLOGDIR, "");
 	foreach (cell, names_in(TABLESPACES))
@@ -304,6 +307,7 @@ static void stage_data(ControlFileData *file)
 	int copy;
 
 	make_directory(STAGE "/global");
+	move(SLOT, SAVED_SLOT);
 	for (size_t i = 0; i < lengthof(directories); i++)
 		move(directories[i], join(STAGE, directories[i]));
 	move_entries("global", STAGE "/global", "pg_control");

@@ -10,6 +10,8 @@
 
 /* The operator creates this file in the data directory to permit replacing data that is not the cluster's. */
 #define REPLACE_SIGNAL_FILE "paxoskv_replace.signal"
+/* The replication slot that keeps WAL for the other members (U19).  It is the only one that outlasts a rewind. */
+#define SLOT_NAME "paxoskv"
 
 /* In the postmaster: makes replay choose the directories of new tablespaces as a rejoin does. */
 extern void rejoin_wrap_redo(void);

@@ -20,6 +20,7 @@
 #include "engines/physical/board.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
+#include "engines/physical/rejoin.h"
 #include "store/shared/clock.h"
 #include "store/shared/log_segments.h"
 #include "store/shared/settings.h"
@@ -27,7 +28,6 @@
 #include "store/shared/vitals.h"
 #include "store/shared/workers.h"
 
-#define SLOT_NAME "paxoskv"
 #define TURN_MS 200
 #define NOTE_SYNC_MS 1000
 /* The WAL that is retained takes no more than this share of the space that would be free without it. */
@@ -36,7 +36,6 @@
 typedef struct WalKeeper
 {
 	uint64 synced_ms;
-	bool has_moved;
 	struct log_limit give_ups;
 } WalKeeper;
 
@@ -72,19 +71,14 @@ static uint64 retention_limit(uint64 retained)
 	return limit;
 }
 
-/*
- * A rewind has the slot created anew, at this node's own checkpoint, so its first move can be backward.  Later ones must not be, because a
- * running checkpoint would invalidate the slot.  The next checkpoint saves it.
- */
-static void move_slot(WalKeeper *keeper, XLogRecPtr own_redo)
+/* The slot never moves back, because a running checkpoint would then invalidate it.  The next checkpoint saves it. */
+static void advance_slot(WalKeeper *keeper, XLogRecPtr own_redo)
 {
 	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetFlushRecPtr(NULL);
 	XLogRecPtr kept = MyReplicationSlot->data.restart_lsn;
-	XLogRecPtr needed = Min(control_keep_lsn(physical_read_control()), own_redo);
-	XLogRecPtr wanted = keeper->has_moved || needed == InvalidXLogRecPtr ? Max(kept, needed) : needed;
+	XLogRecPtr wanted = Max(kept, Min(control_keep_lsn(physical_read_control()), own_redo));
 	uint64 limit = retention_limit(end > kept ? end - kept : 0);
 
-	keeper->has_moved |= needed != InvalidXLogRecPtr;
 	if (end > wanted && end - wanted > limit)
 	{
 		if (end - limit <= own_redo && log_limit_pass(&keeper->give_ups, clock_ms(), NULL))
@@ -113,7 +107,7 @@ static void retain_wal(WalKeeper *keeper)
 	pg_atomic_write_u64(&physical_board->keep_lsn, redo);
 	if (MyReplicationSlot == NULL)
 		acquire_slot();
-	move_slot(keeper, redo);
+	advance_slot(keeper, redo);
 }
 
 /* ---------------------------------------------------------------- other chores */

@@ -124,6 +124,19 @@ for my $phase (qw(staged moving))
 	is_whole($id, 'rewind', '... and does not cost the node its data');
 }
 
+# ---------------------------------------------------------------- the WAL that the others need (U19)
+
+{
+	my $id = $cluster->settle;
+	my $slot = $cluster->node($id)->data_dir . '/pg_replslot';
+	$cluster->query($id, "SELECT pg_create_physical_replication_slot('users_own')");
+	append_to_file("$slot/paxoskv/witness", '');
+	$cluster->diverge('UPDATE big SET n = 0');
+	$cluster->start($id);
+	is_whole($id, 'rewind', 'a node with two slots rejoins');
+	ok(unlink("$slot/paxoskv/witness") && !-e "$slot/users_own", '... and keeps only the one that retains WAL for the others');
+}
+
 # ---------------------------------------------------------------- the primary's WAL does not fit
 
 {
