@@ -76,6 +76,16 @@ for my $mode (qw(smart fast immediate))
 	$cluster->start($primary);
 	$cluster->settle;
 }
+
+for (1 .. 3)
+{
+	my ($successor) = $cluster->standbys;
+	$cluster->kill($successor);
+	$cluster->query($cluster->primary, 'SELECT pg_sleep(1.1)');
+	$cluster->start($successor);
+	is($cluster->try($successor, "SELECT paxos_transfer_primary($successor)")->{err}, '', 'a node that has just started can take over');
+	$cluster->settle;
+}
 unlike($cluster->rejoins($_), qr/clone/, "node $_ has never needed a clone") for $cluster->ids;
 
 done_testing();

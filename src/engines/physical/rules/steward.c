@@ -619,15 +619,17 @@ static bool should_claim(const struct turn *t)
 	return has_lasted(t, t->steward->term_ms, delay_ms);
 }
 
+/* The primary can take a moment to notice that a successor which has just restarted is live. */
 static bool should_give_up_transfer(const struct turn *t)
 {
 	const struct steward *steward = t->steward;
+	bool is_live = (bit_of(t->control, t->control->transfer.successor) & t->facts->live) != 0;
 
 	if (is_in(steward, IN(RELEASING)))
 		return has_lasted(t, steward->entered_ms, t->facts->timeout_ms);
 	return is_in(steward, IN(DRAINING)) &&
-		   (t->facts->drain == JOB_FAILED || has_lasted(t, steward->entered_ms, TRANSFER_MAX_MS) ||
-			(bit_of(t->control, t->control->transfer.successor) & t->facts->live) == 0);
+		   (t->facts->drain == JOB_FAILED ||
+			has_lasted(t, steward->entered_ms, is_live ? TRANSFER_MAX_MS : t->facts->timeout_ms));
 }
 
 /* If the election needs this node's vote, it may win again, and each such term would abort the clone of the voter that is missing. */
