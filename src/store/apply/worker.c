@@ -16,6 +16,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "store/apply/log_segments.h"
 #include "store/apply/archives.h"
 #include "store/apply/deleted_keys.h"
 #include "store/apply/events.h"
@@ -32,7 +33,6 @@
 #include "store/shared/injection.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
-#include "store/shared/log_segments.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 

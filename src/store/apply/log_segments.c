@@ -5,8 +5,8 @@
 
 #include "base/log_limit.h"
 #include "libs/log/log.h"
+#include "store/apply/log_segments.h"
 #include "store/shared/clock.h"
-#include "store/shared/log_segments.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 

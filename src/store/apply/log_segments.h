@@ -1,8 +1,8 @@
 /*
  * log_segments.h - keeps preallocated segment files ready for the log, so that the consensus worker never waits for one.
  */
-#ifndef PAXOSKV_STORE_SHARED_LOG_SEGMENTS_H
-#define PAXOSKV_STORE_SHARED_LOG_SEGMENTS_H
+#ifndef PAXOSKV_STORE_APPLY_LOG_SEGMENTS_H
+#define PAXOSKV_STORE_APPLY_LOG_SEGMENTS_H
 
 #include "postgres.h"
 
@@ -10,4 +10,4 @@
 extern bool log_segments_prepare(void);
 extern bool log_segments_are_ready(void);
 
-#endif /* PAXOSKV_STORE_SHARED_LOG_SEGMENTS_H */
+#endif /* PAXOSKV_STORE_APPLY_LOG_SEGMENTS_H */
