@@ -224,7 +224,7 @@ static void perform(struct node *node, enum steward_action action, const struct 
 			server->clone = JOB_PENDING;
 			break;
 		case ACTION_STOP_CLONE:
-			server->is_cloning = false;
+			server->is_cloning = node->data.cannot_rewind = false;
 			break;
 		case ACTION_PROMOTE:
 			server->term = server->control.term;

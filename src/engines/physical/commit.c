@@ -16,7 +16,6 @@
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "storage/ipc.h"
-#include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/timeout.h"
@@ -26,6 +25,7 @@
 #include "pg_compat.h"
 #include "engines/physical/commit.h"
 #include "engines/physical/node_file.h"
+#include "engines/physical/postmaster.h"
 #include "engines/physical/senders.h"
 #include "serving/session/effects.h"
 #include "serving/session/session.h"
@@ -117,7 +117,7 @@ static void lower_shield(bool drops_cancel)
 	if (!shield.is_raised)
 		return;
 	/* The death of the postmaster has ended the wait.  Exiting properly would release the locks, and send notifications. */
-	if (ProcDiePending && !PostmasterIsAliveInternal())
+	if (ProcDiePending && !postmaster_is_alive())
 		_exit(2);
 	shield.is_raised = false;
 	if (MyProcPort != NULL)

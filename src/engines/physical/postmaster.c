@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include <pthread.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -22,6 +23,7 @@
 #include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/lock.h"
+#include "storage/pmsignal.h"
 #include "utils/guc.h"
 
 #include "engines/physical/node_file.h"
@@ -48,11 +50,13 @@ typedef struct Restarts
 {
 	volatile pid_t requester;
 	volatile bool has_run;
+	pthread_mutex_t life; /* see postmaster_is_alive() */
 } Restarts;
 
 static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
 
 static Restarts *restarts;
+static pthread_mutex_t life_while_held;
 static volatile sig_atomic_t is_stopped = false;
 static struct sigaction server_actions[NSIG];
 static int n_lives = 0;
@@ -61,6 +65,31 @@ static int first_output[2];
 /* The value of NOTIFY_SOCKET, or NULL, and its first character. */
 static char *notify_socket;
 static char notify_start;
+
+/* ---------------------------------------------------------------- noticing the postmaster's death */
+
+static void hold_life(void)
+{
+	pthread_mutexattr_t attributes;
+
+	if (pthread_mutexattr_init(&attributes) != 0 ||
+		pthread_mutexattr_setpshared(&attributes, PTHREAD_PROCESS_SHARED) != 0 ||
+		pthread_mutexattr_setrobust(&attributes, PTHREAD_MUTEX_ROBUST) != 0 ||
+		pthread_mutex_init(&restarts->life, &attributes) != 0 || pthread_mutex_lock(&restarts->life) != 0)
+		ereport(FATAL, (errmsg("could not create a robust mutex")));
+	life_while_held = restarts->life;
+}
+
+/*
+ * PostmasterIsAlive() relies on a signal, which can arrive after a waiting commit has seen the postmaster's pipe close.  Reading that pipe
+ * for every statement would cost 1% of TPC-B.  The kernel marks the robust mutexes of a dying process before it closes any of its files.
+ */
+bool postmaster_is_alive(void)
+{
+	pg_read_barrier();
+	return memcmp(&restarts->life, &life_while_held, sizeof(life_while_held)) == 0 ||
+		   PostmasterIsAliveInternal();
+}
 
 /* ---------------------------------------------------------------- restarting */
 
@@ -130,6 +159,7 @@ static void execute_again(long pause_ms)
  */
 static void at_exit(int code, Datum argument)
 {
+	(void) pthread_mutex_unlock(&restarts->life);
 	if (restarts->requester != 0)
 		execute_again(0);
 	else if (code != 0 && ((restarts->has_run && restart_after_crash) || postmaster_lacks_resources()))
@@ -154,6 +184,7 @@ static void prepare_restarts(void)
 	restarts = mmap(NULL, sizeof(Restarts), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (restarts == MAP_FAILED)
 		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	hold_life();
 	restarts->has_run = getenv(RESTARTED) != NULL;
 	if ((notify_socket = getenv("NOTIFY_SOCKET")) != NULL)
 		notify_start = notify_socket[0];

@@ -13,6 +13,9 @@ extern void postmaster_start(void);
 /* Whenever shared memory is created, which includes the restart after a crash. */
 extern void postmaster_start_as_standby(void);
 
+/* In any child.  Unlike PostmasterIsAlive(), this is never late. */
+extern bool postmaster_is_alive(void);
+
 /* The rest is for workers.  From now on, the server starts again even after a failure that ends the postmaster. */
 extern void postmaster_note_running(void);
 /* Whether replay needs higher settings than this server has.  A restart raises them. */

@@ -40,7 +40,9 @@
 #define CANCEL_GRACE_MS 300
 /* A type byte and a length. */
 #define HEADER_BYTES 5
+#define READ_BYTES (256 * 1024)
 /* The messages of the streaming replication protocol.  Two of them are followed by a position that matters here. */
+#define COPY_BOTH 'W'
 #define WAL_DATA 'w'
 #define KEEPALIVE 'k'
 #define STATUS_UPDATE 'r'
@@ -55,10 +57,8 @@ struct WalReceiverConn
 	Reply reply;
 	struct wal_position start; /* of the current stream: its timeline, and how far replay had come */
 	uint64 ping;
-	/* The message that is being read. */
-	char header[HEADER_BYTES];
-	int header_length;
-	StringInfoData body;
+	StringInfoData input; /* its cursor is at the next message */
+	bool is_drained;      /* the last read has emptied the socket */
 };
 
 static WalReceiverConn connection;
@@ -194,18 +194,68 @@ static void describe_sender(WalReceiverConn *unused, char **host, int *port)
 	*port = 0;
 }
 
+/* ---------------------------------------------------------------- reading */
+
+/*
+ * Returns false if the caller has to wait for the socket.  After a short read it does so without trying again, which saves a system call
+ * for each commit.  With TLS, a short read only means that a record has ended.
+ */
+static bool read_more(void)
+{
+	StringInfo input = &connection.input;
+	ssize_t n;
+
+	if (connection.is_drained)
+		return connection.is_drained = false;
+	input->len -= input->cursor;
+	memmove(input->data, input->data + input->cursor, (size_t) input->len);
+	input->cursor = 0;
+	enlargeStringInfo(input, READ_BYTES);
+	n = link_read(&connection.link, input->data + input->len, READ_BYTES);
+	if (n < 0 && !link_fail(&connection.link, "That node closed the connection."))
+		fail();
+	input->len += (int) n;
+	connection.is_drained = n > 0 && n < READ_BYTES && connection.link.ssl == NULL;
+	return n > 0;
+}
+
+/* Returns the type of the next message, or 0 if that has not arrived completely.  The body is valid until the next call. */
+static char read_message(StringInfo body)
+{
+	StringInfo input = &connection.input;
+
+	do
+	{
+		char *message = input->data + input->cursor;
+		int available = input->len - input->cursor - HEADER_BYTES;
+		uint32 length;
+
+		if (available < 0)
+			continue;
+		memcpy(&length, message + 1, sizeof(length));
+		if ((length = pg_ntoh32(length) - sizeof(length)) > (uint32) available)
+			continue;
+		*body = (StringInfoData){.data = message + HEADER_BYTES, .len = (int) length};
+		input->cursor += HEADER_BYTES + (int) length;
+		return message[0];
+	} while (read_more());
+	return 0;
+}
+
 /* ---------------------------------------------------------------- commands */
 
 /* Returns that column of the reply's last row, or NULL.  *type is the message that has ended the reply. */
 static char *read_value(int column, char *type)
 {
 	List *values = NIL;
+	StringInfoData body;
 
 	connection.reply = (Reply){.values = &values, .column = column};
-	*type = senders_read_reply(&connection.link, &connection.reply);
+	while ((*type = read_message(&body)) != REPLY_READY_FOR_QUERY && *type != COPY_BOTH)
+		if (*type == 0 ? !await(&connection.link)
+					   : !senders_take_message(&connection.link, *type, &body, &connection.reply))
+			fail();
 	connection.reply.values = NULL;
-	if (*type == 0)
-		fail();
 	return values != NIL ? llast(values) : NULL;
 }
 
@@ -282,42 +332,6 @@ static void disconnect(WalReceiverConn *unused)
 
 /* ---------------------------------------------------------------- the stream */
 
-/* Returns whether all bytes have arrived. */
-static bool read_some(char *bytes, int *length, int wanted)
-{
-	while (*length < wanted)
-	{
-		ssize_t n = link_read(&connection.link, bytes + *length, (size_t) (wanted - *length));
-
-		if (n < 0 && !link_fail(&connection.link, "That node closed the connection."))
-			fail();
-		if (n == 0)
-			return false;
-		*length += (int) n;
-	}
-	return true;
-}
-
-/* Returns the type of the next message, or 0 if that has not arrived completely. */
-static char read_message(void)
-{
-	StringInfo body = &connection.body;
-	uint32 length;
-
-	if (connection.header_length == 0)
-		resetStringInfo(body);
-	if (!read_some(connection.header, &connection.header_length, HEADER_BYTES))
-		return 0;
-	memcpy(&length, connection.header + 1, sizeof(length));
-	length = pg_ntoh32(length) - sizeof(length);
-	enlargeStringInfo(body, (int) length - body->len);
-	if (!read_some(body->data, &body->len, (int) length))
-		return 0;
-	body->data[length] = '\0';
-	connection.header_length = 0;
-	return connection.header[0];
-}
-
 static void note_message(const StringInfoData *message)
 {
 	char type = message->data[0];
@@ -336,24 +350,25 @@ static void note_message(const StringInfoData *message)
 
 static int receive(WalReceiverConn *unused, char **bytes, pgsocket *socket)
 {
+	StringInfoData body;
 	char type;
 
 	*socket = connection.link.socket;
 	if (is_fenced())
 		proc_exit(0);
-	while ((type = read_message()) != 0 && type != 'd' && type != 'c')
+	while ((type = read_message(&body)) != 0 && type != 'd' && type != 'c')
 	{
 		/* The primary ends the stream this way when it shuts down. */
 		if (type == REPLY_COMMAND_COMPLETE)
 			proc_exit(0);
-		if (!senders_take_message(&connection.link, type, &connection.body, &connection.reply))
+		if (!senders_take_message(&connection.link, type, &body, &connection.reply))
 			fail();
 	}
 	if (type != 'd')
 		return type == 0 ? 0 : -1;
-	note_message(&connection.body);
-	*bytes = connection.body.data;
-	return connection.body.len;
+	note_message(&body);
+	*bytes = body.data;
+	return body.len;
 }
 
 /*
@@ -418,7 +433,7 @@ static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_
 	SpinLockAcquire(&board->mutex);
 	board->procno = compat_my_procno();
 	SpinLockRelease(&board->mutex);
-	initStringInfo(&connection.body);
+	initStringInfo(&connection.input);
 	memory = AllocSetContextCreate(TopMemoryContext, "paxoskv WAL receiver", ALLOCSET_DEFAULT_SIZES);
 	MemoryContextSwitchTo(memory);
 	while (!log_in(park(), memory))

@@ -102,7 +102,7 @@ char senders_read_reply(Link *link, Reply *reply)
 	char type;
 
 	while (link_receive(link, &type, &body) && senders_take_message(link, type, &body, reply))
-		if (type == REPLY_READY_FOR_QUERY || type == 'W')
+		if (type == REPLY_READY_FOR_QUERY)
 			return type;
 	return 0;
 }

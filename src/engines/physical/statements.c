@@ -14,7 +14,6 @@
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
-#include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/fmgrtab.h"
@@ -22,6 +21,7 @@
 
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
+#include "engines/physical/postmaster.h"
 #include "engines/physical/statements.h"
 #include "serving/session/effects.h"
 #include "serving/term/term.h"
@@ -97,8 +97,7 @@ static pg_noinline void await_term(const PlannedStmt *plan)
 /* The statement may have its snapshot already.  If the wait ends, this node's WAL has turned out to be the cluster's, so that is safe. */
 static void pass_gate(const PlannedStmt *plan)
 {
-	if (!PostmasterIsAlive())
-		physical_end_statement(false);
+	physical_end_statement(false);
 	if (may_serve())
 		term_check_session();
 	else
@@ -113,7 +112,7 @@ void physical_check_may_read(void)
 /* The death of the postmaster ends the waits of all commits, which this statement may then have seen. */
 void physical_end_statement(bool may_have_written)
 {
-	if (IsUnderPostmaster && !PostmasterIsAliveInternal())
+	if (!postmaster_is_alive())
 		ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
 						errmsg("terminating connection due to unexpected postmaster exit")));
 }
