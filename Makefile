@@ -21,6 +21,9 @@ ifdef WERROR
 PG_CFLAGS += -Werror
 endif
 SHLIB_LINK = -lprotobuf-c -lssl -lcrypto -lpq
+# These keep what each statement uses on a few pages: its functions, and the small variables.
+PG_CFLAGS += -ffunction-sections -fdata-sections -fno-plt
+SHLIB_LINK += -Wl,-T,$(srcdir)/src/statement_path.ld -Wl,--sort-section=alignment
 
 DEPENDENCIES = $(OBJS:.o=.d) $(PLUGIN).d
 EXTRA_CLEAN = $(DEPENDENCIES) $(PLUGIN).o $(PLUGIN).so $(WIRE).c $(WIRE).h build/paxoskv-log build/paxosctl

@@ -25,7 +25,7 @@ typedef struct Reply
 
 /* Takes one message into account.  Returns false if that is an error. */
 extern bool senders_take_message(Link *link, char type, StringInfo body, Reply *reply);
-/* Reads through ReadyForQuery or CopyBothResponse, and returns that type, or 0 after a failure.  "reply" may be NULL. */
+/* Reads through ReadyForQuery, and returns that type, or 0 after a failure.  "reply" may be NULL. */
 extern char senders_read_reply(Link *link, Reply *reply);
 
 /* ---- On the primary */
