@@ -1,7 +1,6 @@
 /*
  * application.c - "paxosctl replicate --role" replicates a database's schemas for an application, and prints its connection string.
  */
-#include <ctype.h>
 #include <string.h>
 
 #include "command.h"
@@ -25,6 +24,7 @@ struct application
 	const char *schemas;  /* these three are SQL arrays */
 	const char *new_schemas;
 	const char *empty_schemas;
+	bool gets_database;
 };
 
 static const char *list_names(const struct application *application, const char *array)
@@ -116,6 +116,17 @@ static void check_role(struct application *application)
 		setup_fail("the nodes would not relay the sessions of role \"%s\"\nHINT:  Add +" APPLICATION_ROLE
 				   " to paxoskv.relay_roles on every node, and reload.",
 				   role);
+}
+
+/* Only a database that "init" has created changes hands, and only while it has no tables and still belongs to a superuser. */
+static bool is_database_unclaimed(const struct application *application)
+{
+	return sql_is_true(application->primary,
+					   "SELECT rolsuper AND shobj_description(d.oid, 'pg_database') = " NEW_DATABASE_COMMENT
+					   " AND NOT EXISTS (SELECT FROM pg_namespace AS n WHERE nspname !~ "
+					   "'^(pg_|(information_schema|paxoskv)$)' AND " HAS_TABLES ")"
+					   " FROM pg_database AS d JOIN pg_roles AS r ON r.oid = datdba"
+					   " WHERE datname = current_database()");
 }
 
 /* Such a role works until the primary moves, and no health check can tell whether it is still in use. */
@@ -238,6 +249,7 @@ static void set_up_role(const struct application *application)
 {
 	struct connection *primary = application->primary;
 	const char *role = quote_name(application->role);
+	const char *database = quote_name(PQdb(primary->server));
 	const char *empty = list_names(application, application->empty_schemas);
 
 	sql_execute(primary, "BEGIN");
@@ -245,14 +257,15 @@ static void set_up_role(const struct application *application)
 	sql_execute(primary, "SET LOCAL " WITHOUT_EVENT_TRIGGERS);
 	if (sql_is_true(primary, "SELECT to_regrole('" APPLICATION_ROLE "') IS NULL"))
 		sql_execute(primary, "CREATE ROLE " APPLICATION_ROLE);
-	sql_execute(primary, keep_format("GRANT CONNECT ON DATABASE %s TO " APPLICATION_ROLE,
-									 quote_name(PQdb(primary->server))));
+	sql_execute(primary, keep_format("GRANT CONNECT ON DATABASE %s TO " APPLICATION_ROLE, database));
 	if (application->password != NULL)
 		sql_execute(primary, keep_format("CREATE ROLE %s LOGIN PASSWORD %s", role,
 										 sql_password(primary, application->password)));
 	sql_execute(primary, keep_format("GRANT " APPLICATION_ROLE " TO %s", role));
 	sql_execute(primary, keep_format("GRANT EXECUTE ON FUNCTION %s.paxos_sync(text) TO " APPLICATION_ROLE,
 									 primary->schema));
+	if (application->gets_database)
+		sql_execute(primary, keep_format("ALTER DATABASE %s OWNER TO %s", database, role));
 	if (empty[0] != '\0')
 		sql_execute(primary, keep_format("GRANT ALL ON SCHEMA %s TO %s", empty, role));
 	setup_note_change();
@@ -277,34 +290,15 @@ static const char *list_hosts(struct connection *primary)
 	return first_value(row);
 }
 
-static const char *percent_encode(const char *text)
-{
-	const char *encoded = "";
-
-	for (const unsigned char *at = (const unsigned char *) text; *at != '\0'; at++)
-		encoded =
-			keep_format(isascii(*at) && (isalnum(*at) || strchr("-._~", *at) != NULL) ? "%s%c" : "%s%%%02X",
-						encoded, *at);
-	return encoded;
-}
-
 /* No statement may fail between the commit and this output, or a new password would be lost. */
 static void publish_role(const struct application *application)
 {
 	const char *hosts = list_hosts(application->primary);
 	bool has_ssl = strcmp(sql_setting(application->primary, "ssl"), "on") == 0;
-	const char *database = percent_encode(PQdb(application->primary->server));
-	const char *password = application->password;
 
 	set_up_role(application);
-	setup_print(
-		password != NULL
-			? "This is the application's connection string. Save it, because the password is not shown again:"
-			: "This is the application's connection string. Its password is unchanged:");
-	printf("postgresql://%s%s%s@%s/%s?connect_timeout=2%s\n", percent_encode(application->role),
-		   password != NULL ? ":" : "", password != NULL ? password : "", hosts, database,
-		   has_ssl ? "&sslmode=require" : "");
-	fflush(stdout);
+	print_connection_settings(hosts, PQdb(application->primary->server), application->role,
+							  application->password, has_ssl);
 }
 
 /* ---------------------------------------------------------------- the command */
@@ -322,6 +316,8 @@ static const char *describe_steps(const struct application *application)
 	if (application->password != NULL)
 		steps = keep_format("%screate the role %s, with a random password\n", steps,
 							quote_name(application->role));
+	if (application->gets_database)
+		steps = keep_format("%smake %s the owner of the database\n", steps, quote_name(application->role));
 	if (empty[0] != '\0')
 		steps =
 			keep_format("%sallow %s to create objects in %s\n", steps, quote_name(application->role), empty);
@@ -347,6 +343,7 @@ static enum exit_status replicate_for_role(struct setup *setup)
 	{
 		check_role(&application);
 		warn_about_other_roles(&application);
+		application.gets_database = is_database_unclaimed(&application);
 	}
 	if (has_new_schemas || application.password != NULL)
 		check_other_nodes(setup, &application);

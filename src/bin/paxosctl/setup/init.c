@@ -69,9 +69,14 @@ static void plan_database(struct setup *setup, const char *database)
 		&setup->local, "SELECT pg_encoding_to_char(encoding) FROM pg_database WHERE datname = $1", database);
 
 	if (encoding[0] == '\0')
+	{
 		plan_statement(
 			setup, keep_format("CREATE DATABASE %s TEMPLATE template0 ENCODING 'UTF8'", quote_name(database)),
 			keep_format("create the database %s", quote_name(database)));
+		plan_statement(setup,
+					   keep_format("COMMENT ON DATABASE %s IS " NEW_DATABASE_COMMENT, quote_name(database)),
+					   "give it a comment that marks it as new");
+	}
 	else if (strcmp(encoding, "UTF8") != 0)
 		setup_fail("database \"%s\" has the encoding %s, but paxoskv needs UTF8\nHINT:  Name a new database "
 				   "with --dbname, and restore any data into that.",

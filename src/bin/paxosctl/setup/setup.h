@@ -6,6 +6,7 @@
  *
  *	 init.c, join.c, application.c	the commands
  *	 configuration.c				a node's settings, roles and lines of pg_hba.conf
+ *	 connection_strings.c			what an application needs to connect
  *	 certificates.c					its CA, certificate and key
  *	 join_file.c					the file that "init" writes for "join"
  *	 network.c						tests of addresses and ports
@@ -28,6 +29,8 @@
 /* Its members are admitted by pg_hba.conf and relayed, so a new application needs no change of any node's files. */
 #define APPLICATION_ROLE "paxoskv_app"
 #define CREDENTIALS_DIRECTORY "paxoskv_credentials"
+/* "init" marks a database that it creates with this, so that "replicate --role" may give it to the application. */
+#define NEW_DATABASE_COMMENT "'created by paxosctl init'"
 /* The partition in which joining servers reserve their node IDs. */
 #define RESERVATIONS "'paxosctl_joins'::text"
 /* A query for a file in the server's CREDENTIALS_DIRECTORY.  It returns NULL if there is none. */
@@ -227,6 +230,14 @@ void join_file_read(struct setup *setup, const char *path);
 /* Makes an unopened connection to a member, as DBA_ROLE.  Release it with connection_free(). */
 void prepare_admin_login(struct connection *connection, struct address address, const char *database,
 						 const char *password);
+
+/* connection_strings.c */
+/*
+ * Prints libpq's form on standard output, and the others on standard error.  "hosts" is HOST:PORT,HOST:PORT.  A role or database that is
+ * NULL becomes a placeholder, and a password that is NULL is left out.
+ */
+void print_connection_settings(const char *hosts, const char *database, const char *role,
+							   const char *password, bool has_ssl);
 
 /* certificates.c */
 struct tls_files certificates_plan(struct setup *setup, const struct node_spec *node);

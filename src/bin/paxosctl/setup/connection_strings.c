@@ -1,0 +1,86 @@
+/*
+ * connection_strings.c - prints an application's connection string, in the forms that common drivers need.
+ *
+ * No single form suits all of them.  test/drivers/failover takes each one through a failover with the real libraries.
+ */
+#include <ctype.h>
+#include <string.h>
+
+#include "base/host_port.h"
+#include "setup.h"
+
+/* Without a limit, a driver waits for minutes before it gives up on a machine that is down, and tries the next. */
+#define TIMEOUT_SECONDS "2"
+
+static const char *percent_encode(const char *text)
+{
+	const char *encoded = "";
+
+	for (const unsigned char *at = (const unsigned char *) text; *at != '\0'; at++)
+		encoded =
+			keep_format(isascii(*at) && (isalnum(*at) || strchr("-._~", *at) != NULL) ? "%s%c" : "%s%%%02X",
+						encoded, *at);
+	return encoded;
+}
+
+/* General parsers of URLs reject a list of hosts, but pass parameters on to libpq. */
+static const char *hosts_as_parameters(const char *hosts)
+{
+	const char *names = "";
+	const char *ports = "";
+	const char *comma = "";
+
+	for (const char *item; (item = next_item(&hosts, ',')) != NULL; comma = ",")
+	{
+		struct host_port address = host_port_parse(item);
+
+		names = keep_format("%s%s%.*s", names, comma, (int) address.host_length, address.host);
+		ports = keep_format("%s%s%s", ports, comma, address.port != NULL ? address.port : "5432");
+	}
+	return keep_format("host=%s&port=%s", names, ports);
+}
+
+/* The arguments are percent-encoded.  "login" is USER[:PASSWORD], and "login_parameters" has the same as parameters. */
+static void print_other_forms(const char *hosts, const char *database, const char *login,
+							  const char *login_parameters, bool has_ssl)
+{
+	const char *ssl = has_ssl ? "&sslmode=require" : "";
+
+	/* Rails rejects a user before an empty host, and Django would prefer any host there to the list. */
+	fprintf(stderr,
+			"  SQLAlchemy, Django, Rails: postgresql:///%s?%s&%s&connect_timeout=" TIMEOUT_SECONDS "%s\n",
+			database, hosts_as_parameters(hosts), login_parameters, ssl);
+	fprintf(stderr, "  JDBC: jdbc:postgresql://%s/%s?%s&connectTimeout=" TIMEOUT_SECONDS "%s\n", hosts,
+			database, login_parameters, ssl);
+	/* asyncpg would send connect_timeout to the server, as a setting. */
+	fprintf(stderr, "  asyncpg: postgresql://%s@%s/%s%s\n", login, hosts, database,
+			has_ssl ? "?sslmode=require" : "");
+	/* To node-postgres, "require" means what libpq calls "verify-full". */
+	fprintf(stderr, "  node-postgres: postgresql://%s@PROXY/%s%s\n", login, database,
+			has_ssl ? "?sslmode=no-verify" : "");
+	fprintf(
+		stderr,
+		"node-postgres takes only one host. For PROXY, see \"One address for all nodes\" in the manual.\n");
+}
+
+void print_connection_settings(const char *hosts, const char *database, const char *role,
+							   const char *password, bool has_ssl)
+{
+	const char *path = database != NULL ? percent_encode(database) : "DATABASE";
+	const char *user = role != NULL ? percent_encode(role) : "USER";
+	const char *secret = password != NULL ? percent_encode(password) : role == NULL ? "PASSWORD" : NULL;
+	const char *login = secret != NULL ? keep_format("%s:%s", user, secret) : user;
+
+	setup_print("This is the application's connection string, for libpq and pgx%s",
+				password != NULL ? ". Save it, because the password is not shown again:"
+				: role != NULL   ? ". Its password is unchanged:"
+								 : ":");
+	printf("postgresql://%s@%s/%s?connect_timeout=" TIMEOUT_SECONDS "%s\n", login, hosts, path,
+		   has_ssl ? "&sslmode=require" : "");
+	fflush(stdout);
+	fprintf(stderr, "Other drivers need it in these forms:\n");
+	print_other_forms(hosts, path, login,
+					  secret != NULL ? keep_format("user=%s&password=%s", user, secret)
+									 : keep_format("user=%s", user),
+					  has_ssl);
+}
