@@ -20,10 +20,11 @@ const TableEngine *const *table_engines = (const TableEngine *const[]){NULL};
 const EngineHooks *const *engine_hooks = (const EngineHooks *const[]){NULL};
 const Replicator *replicator = NULL;
 
-void engines_choose(void)
+bool engines_choose(void)
 {
 	if (paxoskv_physical)
 		elog(ERROR, "this build of paxoskv has no physical mode");
+	return true;
 }
 
 #else
@@ -37,17 +38,20 @@ const EngineHooks *const *engine_hooks =
 const Replicator *replicator = &logical_replicator;
 
 /* Physical mode replicates the whole server, so it takes the place of the other engines. */
-void engines_choose(void)
+bool engines_choose(void)
 {
 	static const TableEngine *const engines[] = {&physical_engine, NULL};
 	static const EngineHooks *const hooks[] = {&physical_hooks, NULL};
 
 	if (!paxoskv_physical)
-		return;
+		return true;
+	if (physical_stays_inactive())
+		return false;
 	table_engines = engines;
 	engine_hooks = hooks;
 	replicator = &physical_replicator;
 	controller = &physical_controller;
+	return true;
 }
 
 #endif

@@ -36,10 +36,9 @@ void _PG_init(void)
 	if (!process_shared_preload_libraries_in_progress)
 		return;
 	paxoskv_settings_define();
-	if (IsBinaryUpgrade)
+	if (IsBinaryUpgrade || !engines_choose())
 		return;
 	paxoskv_settings_check();
-	engines_choose();
 	hooks_install();
 	*find_rendezvous_variable(LOGIN_GUARD) = &node;
 	workers_register();

@@ -24,5 +24,6 @@ extern const TableEngine physical_engine;
 extern const EngineHooks physical_hooks;
 extern const Replicator physical_replicator;
 extern const Controller physical_controller;
+extern bool physical_stays_inactive(void);
 
 #endif /* PAXOSKV_ENGINES_ENGINES_H */

@@ -33,10 +33,16 @@ const Controller physical_controller = {
 	.adjust_plan = board_adjust_plan,
 	.permits = board_permits,
 	.folded_slot = board_folded_slot,
+	.has_earlier_keys = board_has_earlier_keys,
 	.read_term = board_read_term,
 };
 
 /* ---------------------------------------------------------------- hooks */
+
+bool physical_stays_inactive(void)
+{
+	return postmaster_runs_restored_data();
+}
 
 static void start_server(void)
 {

@@ -50,6 +50,7 @@ void physical_board_attach(void)
 	pg_atomic_init_u32(&board->may_read, 0);
 	pg_atomic_init_u32(&board->blocker, 0);
 	pg_atomic_init_u64(&board->keep_lsn, 0);
+	pg_atomic_init_u64(&board->archived_lsn, 0);
 	pg_atomic_init_u32(&board->is_disk_full, 0);
 	pg_atomic_init_u32(&board->is_stopping, 0);
 	pg_atomic_init_u64(&board->role_checked_ms, 0);
@@ -156,6 +157,11 @@ uint64 board_folded_slot(const struct paxos_id *store_id)
 		node_file->store_id = *store_id;
 	}
 	return node_file->folded_slot;
+}
+
+bool board_has_earlier_keys(void)
+{
+	return node_file->has_earlier_keys;
 }
 
 void board_begin(const struct paxos_config *config)

@@ -10,6 +10,7 @@
  *	 receiver.c			the WAL receiver's connection, and the fence
  *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
  *	 timelines.c		timeline history files, and promotion
+ *	 archiving.c		keeps the WAL archive complete across changes of the primary
  *	 commit.c			commits that only a quorum can end, and tickets in the WAL
  *	 statements.c		which statements may run on this node
  *	 postmaster.c		starts every server as a standby, and restarts it under the same process ID
@@ -95,6 +96,7 @@ typedef struct PhysicalBoard
 
 	/* Written by the WAL keeper. */
 	pg_atomic_uint64 keep_lsn;
+	pg_atomic_uint64 archived_lsn; /* the steward sets it first, at the promotion */
 	pg_atomic_uint32 is_disk_full;
 	pg_atomic_uint32 is_stopping;
 
@@ -129,6 +131,7 @@ extern void board_command_is_done(void);
 extern void board_adjust_plan(struct plan_view *view);
 extern bool board_permits(const struct paxos_config *next);
 extern uint64 board_folded_slot(const struct paxos_id *store_id);
+extern bool board_has_earlier_keys(void);
 extern uint32 board_read_term(uint64 *term);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_BOARD_H */

@@ -36,7 +36,8 @@ typedef struct NodeFile
 	struct wal_position excused;
 	uint32 n_rewinds; /* how many were ordered since the node last streamed */
 	bool cannot_rewind;
-	bool is_disowned; /* the data counts as foreign, and may be replaced */
+	bool is_disowned;      /* the data counts as foreign, and may be replaced */
+	bool has_earlier_keys; /* U29: a cluster that forms here takes them over */
 
 	uint32 phase;
 	uint64 system_id;             /* of the data for which that phase is meant */

@@ -319,13 +319,60 @@ pg_noreturn static void rejoin(void)
 	proc_exit(0);
 }
 
+static void create_file(const char *path)
+{
+	int file = BasicOpenFile(path, O_WRONLY | O_CREAT);
+
+	if (file < 0)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not create file \"%s\": %m", path)));
+	(void) close(file);
+}
+
+/*
+ * The configuration is still that of a node, whose cluster may be running.  Applications would take the server for that node, and its new
+ * timeline would collide with the cluster's next one in the archive.  So it is closed to the network, and holds its WAL back.
+ */
+bool postmaster_runs_restored_data(void)
+{
+	if (access(RECOVERY_SIGNAL_FILE, F_OK) == 0)
+	{
+		create_file(RESTORED_FILE);
+		fsync_fname(".", true);
+	}
+	else if (access(RESTORED_FILE, F_OK) != 0 || access(RESET_SIGNAL_FILE, F_OK) == 0)
+		return false;
+	override("listen_addresses", "");
+	override("archive_command", "");
+	override("archive_library", "");
+	ereport(LOG, (errmsg("paxoskv is inactive, because this server was restored from a backup"),
+				  errdetail("The server accepts only local connections, and archives no WAL."),
+				  errhint("To make it a new cluster, run \"paxosctl init --physical\". To keep it as a plain "
+						  "server, run \"paxosctl leave --keep\".")));
+	return true;
+}
+
+/* U29: until the signal file is gone, a crash only repeats this. */
+static void open_node_file(void)
+{
+	bool is_reset = access(RESET_SIGNAL_FILE, F_OK) == 0;
+
+	if (is_reset)
+		rejoin_forget_cluster();
+	node_file_open();
+	if (!is_reset)
+		return;
+	node_file->has_earlier_keys = true;
+	node_file_sync();
+	(void) durable_unlink(RESET_SIGNAL_FILE, FATAL);
+}
+
 void postmaster_start(void)
 {
 	if (!IsPostmasterEnvironment)
 		ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot run in single-user mode while paxoskv.physical is on"),
 						errdetail("The server would write WAL that its cluster does not know of.")));
-	node_file_open();
+	open_node_file();
 	save_command_line();
 	if (node_file->phase != REJOIN_NONE)
 		rejoin();
@@ -335,12 +382,7 @@ void postmaster_start(void)
 
 void postmaster_start_as_standby(void)
 {
-	int file = BasicOpenFile(STANDBY_SIGNAL_FILE, O_WRONLY | O_CREAT);
-
-	if (file < 0)
-		ereport(FATAL,
-				(errcode_for_file_access(), errmsg("could not create file \"%s\": %m", STANDBY_SIGNAL_FILE)));
-	(void) close(file);
+	create_file(STANDBY_SIGNAL_FILE);
 	n_lives++;
 	timelines_block_promotion();
 	timelines_drop_last_fillers();

@@ -8,7 +8,9 @@
 
 #include "pg_compat.h"
 
-/* While the library is preloaded.  If a rejoin is pending, this carries it out and starts over. */
+/* While the library is preloaded.  U26: whether the server is being restored from a backup, or has been, and must run without paxoskv. */
+extern bool postmaster_runs_restored_data(void);
+/* Likewise.  If a rejoin is pending, this carries it out and starts over. */
 extern void postmaster_start(void);
 /* Whenever shared memory is created, which includes the restart after a crash. */
 extern void postmaster_start_as_standby(void);

@@ -20,6 +20,7 @@
 #include "utils/inval.h"
 #include "utils/memutils.h"
 
+#include "base/host_port.h"
 #include "base/log_limit.h"
 #include "pg_compat.h"
 #include "engines/physical/board.h"
@@ -190,8 +191,12 @@ static char *describe_connection(WalReceiverConn *unused)
 
 static void describe_sender(WalReceiverConn *unused, char **host, int *port)
 {
-	*host = NULL;
-	*port = 0;
+	const struct control *control = connection.control;
+	struct host_port address =
+		host_port_parse(control->nodes[control_place(control, control->primary_id)].report.address);
+
+	*host = pnstrdup(address.host, address.host_length);
+	*port = port_parse(address.port);
 }
 
 /* ---------------------------------------------------------------- reading */

@@ -543,6 +543,20 @@ static RejoinPhase take_step(void)
 	return REJOIN_NONE;
 }
 
+/* The log's directory may be a mount point. */
+void rejoin_forget_cluster(void)
+{
+	char log_directory[MAXPGPATH];
+
+	paxoskv_settings_log_directory(log_directory);
+	move_entries(log_directory, NULL, "");
+	if (exists(log_directory))
+		fsync_fname(log_directory, true);
+	remove_tree(NODE_DIRECTORY);
+	remove_stage();
+	remove_tree(RESTORED_FILE);
+}
+
 bool rejoin_at_start(const struct control *unused)
 {
 	while (node_file->phase != REJOIN_NONE)

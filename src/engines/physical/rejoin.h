@@ -6,15 +6,17 @@
 
 #include "postgres.h"
 
+#include "base/physical_files.h"
 #include "engines/physical/rules/control.h"
 
-/* The operator creates this file in the data directory to permit replacing data that is not the cluster's. */
-#define REPLACE_SIGNAL_FILE "paxoskv_replace.signal"
 /* The replication slot that keeps WAL for the other members (U19).  It is the only one that outlasts a rewind. */
 #define SLOT_NAME "paxoskv"
 
 /* In the postmaster: makes replay choose the directories of new tablespaces as a rejoin does. */
 extern void rejoin_wrap_redo(void);
+
+/* U29: in the postmaster, deletes the log and all else that has made this server a node.  Its data stays. */
+extern void rejoin_forget_cluster(void);
 
 /* A job that stages a copy of the primary, while the server runs. */
 extern bool rejoin_stage_clone(const struct control *control);

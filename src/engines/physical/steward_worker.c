@@ -20,6 +20,7 @@
 #include "replication/walreceiver.h"
 #include "storage/ipc.h"
 
+#include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
@@ -174,6 +175,7 @@ static void describe_primary(StewardWorker *worker)
 		worker->sampled_lsn = worker_wal_end();
 	}
 	facts->applied_slot = worker->flushed_slot;
+	facts->archived_lsn = pg_atomic_read_u64(&physical_board->archived_lsn);
 	facts->has_commits = primary_has_writers();
 	facts->drain = worker->drain;
 	facts->relief = switchover_find_relief(facts);
@@ -219,6 +221,7 @@ static void adopt_node_file(const struct control *control)
 		return;
 	node_file->acknowledged = node_file->excused = (struct wal_position){0};
 	node_file->term = 0;
+	node_file->has_earlier_keys = false;
 	node_file->cluster_id = control->config.cluster_id;
 }
 
@@ -257,12 +260,14 @@ static void stop_clone(StewardWorker *worker)
 	physical_set_trouble("This node could not clone the primary, and will retry. See its server log.");
 }
 
-static void promote(const struct steward *steward)
+static void promote(const struct steward *steward, const struct control *control)
 {
 	ereport(LOG, (errmsg("paxoskv is promoting this server for term " UINT64_FORMAT, steward->term)));
 	physical_set_trouble("");
 	pg_atomic_write_u64(&primary_board->claimed_term, steward->term);
-	timelines_promote(steward->stock.replayed.timeline, (TimeLineID) steward->term);
+	timelines_skip_to(steward->stock.replayed.timeline, (TimeLineID) steward->term);
+	archiving_take_over(control);
+	timelines_promote();
 }
 
 /* Sessions that are connected directly see the flag when they wake up, and end instead of moving (U23). */
@@ -343,7 +348,7 @@ static void act(StewardWorker *worker, enum steward_action action)
 			stop_clone(worker);
 			break;
 		case ACTION_PROMOTE:
-			promote(&worker->steward);
+			promote(&worker->steward, facts->control);
 			break;
 		case ACTION_RECOUNT:
 			senders_close();

@@ -102,15 +102,19 @@ void timelines_block_promotion(void)
 					  errmsg("could not create symbolic link \"%s\": %m", PROMOTE_SIGNAL_FILE)));
 }
 
-void timelines_promote(TimeLineID parent, TimeLineID timeline)
+void timelines_skip_to(TimeLineID parent, TimeLineID timeline)
 {
-	int file;
-
 	/* Stray files, which the seed's data may have brought along, would lead PostgreSQL to another number. */
 	if (newest_history() >= timeline)
 		timelines_forget_after(parent);
 	for (TimeLineID skipped = parent + 1; skipped < timeline; skipped++)
 		writeTimeLineHistoryFile(skipped, FILLER, strlen(FILLER));
+}
+
+void timelines_promote(void)
+{
+	int file;
+
 	(void) unlink(PROMOTE_SIGNAL_FILE);
 	if ((file = BasicOpenFile(PROMOTE_SIGNAL_FILE, O_WRONLY | O_CREAT)) < 0)
 		ereport(FATAL,

@@ -24,6 +24,8 @@ extern bool timelines_contain(struct wal_position position);
 
 /* Makes pg_promote() and "pg_ctl promote" fail. */
 extern void timelines_block_promotion(void);
-extern void timelines_promote(TimeLineID parent, TimeLineID timeline);
+/* Makes the next promotion take that timeline. */
+extern void timelines_skip_to(TimeLineID parent, TimeLineID timeline);
+extern void timelines_promote(void);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_TIMELINES_H */

@@ -17,6 +17,7 @@
 
 #include "base/log_limit.h"
 #include "pg_compat.h"
+#include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
@@ -130,6 +131,7 @@ static long take_turn(void *state, bool has_new_settings)
 	if ((!RecoveryInProgress() || GetXLogReplayRecPtr(NULL) != InvalidXLogRecPtr) &&
 		(!is_full || MyReplicationSlot != NULL || SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
 		retain_wal(keeper);
+	archiving_follow();
 	if (postmaster_has_stale_settings())
 	{
 		ereport(LOG,

@@ -16,6 +16,7 @@
 #include "store/apply/worker.h"
 #include "store/catalog/kv_scan.h"
 #include "store/catalog/store_tables.h"
+#include "store/engine/controller.h"
 #include "store/shared/expiry_board.h"
 #include "store/shared/shmem.h"
 
@@ -73,6 +74,12 @@ static void check_empty(const char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_EXCEPTION),
 				 errmsg("invalid rows were loaded before cluster formation: paxoskv.%s is not empty", name)));
+}
+
+/* U29: in physical mode only the primary applies, so there is nobody to agree with. */
+bool base_is_agreed(const struct paxos_base *rows, const struct paxos_config *config)
+{
+	return controller != NULL ? rows->slot <= config->base.slot : base_fits(rows, &config->base);
 }
 
 void base_read(struct paxos_base *base, Recount *recount, uint64 *loads)

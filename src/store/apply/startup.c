@@ -4,6 +4,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "executor/spi.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
@@ -11,6 +12,7 @@
 
 #include "store/apply/archives.h"
 #include "store/apply/deleted_keys.h"
+#include "store/apply/events.h"
 #include "store/apply/flush.h"
 #include "store/apply/large_delete.h"
 #include "store/apply/policy.h"
@@ -60,13 +62,30 @@ static void read_shard(ApplyWorker *apply)
 	MemoryContextSwitchTo(context);
 }
 
-/* D3: in physical mode the tables follow whichever node's log, but the slots of another cluster would mean nothing in it. */
-static void check_cluster(ApplyWorker *apply, const ApplyState *state)
+/*
+ * D3: in physical mode the tables follow whichever node's log, but the slots of another cluster would mean nothing in it.  U29: a cluster
+ * that was formed to take them over begins beyond those.
+ */
+static void check_cluster(ApplyWorker *apply, ApplyState *state)
 {
-	if (paxoskv_physical && state->stored && apply_load_config(apply) &&
-		!paxos_id_equal(&state->config.cluster_id, &apply->config.cluster_id))
+	struct paxos_config first;
+
+	if (!paxoskv_physical || !state->stored || !apply_load_config(apply) ||
+		paxos_id_equal(&state->config.cluster_id, &apply->config.cluster_id))
+		return;
+	if (state->applied >= apply->config.base.slot)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("the keys in database \"%s\" belong to another cluster", paxoskv_database)));
+	first = config_as_first(&apply->config);
+	events_begin();
+	takeover_state(state, &first, NIL);
+	state->config_changed = true;
+	store_write_state(state);
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+	SPI_connect();
+	(void) store_read_state(state);
+	SPI_finish();
 }
 
 static void read_state(ApplyWorker *apply)
@@ -275,7 +294,7 @@ static void wait_for_cluster(ApplyWorker *apply)
 		return;
 	if (base_is_old(apply))
 		look_at_base(apply);
-	if (apply->base_known && base_fits(&apply->base, &apply->config.base))
+	if (apply->base_known && base_is_agreed(&apply->base, &apply->config))
 		apply->state.applied = apply->config.base.slot;
 	publish_applied(&apply->state);
 }

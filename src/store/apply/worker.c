@@ -61,7 +61,7 @@ static void count_what_is_there(ApplyWorker *apply, ApplyState *state)
 	uint64 loads;
 
 	base_read(&base, &recount, &loads);
-	if (!base_fits(&base, &apply->config.base))
+	if (!base_is_agreed(&base, &apply->config))
 		ereport(ERROR, (errcode(ERRCODE_DATA_EXCEPTION),
 						errmsg("the rows in database \"%s\" do not match the cluster's initial data; if "
 							   "paxoskv.database was changed, change it back",

@@ -9,6 +9,7 @@
  *	 apply/clone.c	   a physical copy of another member's database (T9)
  *	 apply/diverged.c  rows that are not the cluster's (T3)
  *	 apply/force_state.c   the way out when all nodes have stopped (T6)
+ *	 apply/takeover.c  another cluster's state, after a restore (Z2, U29)
  *	 apply/results.c   the backends whose commands were applied
  *	 apply/wait.c	   waiting, and saying what for
  */
@@ -121,6 +122,15 @@ extern bool apply_is_recovery_asked(void);
  */
 extern bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const char *why);
 
+/* ---- apply/takeover.c; all need a transaction and an active snapshot */
+
+/* Returns the keys in which this cluster has declared its members and archives, as a list of puts in TopMemoryContext. */
+extern List *takeover_save_own_keys(const struct paxos_config *config);
+/* Durably creates RESTORE_MARKER_FILE, which keeps those keys for a restore that has to be repeated. */
+extern void takeover_create_marker(const List *own_keys);
+/* Turns the restored state into this cluster's state at the base of its configuration. */
+extern void takeover_state(ApplyState *state, const struct paxos_config *config, const List *own_keys);
+
 /* ---- apply/initial_rows.c */
 
 /*
@@ -128,6 +138,8 @@ extern bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, 
  * rows can't be a part of any state.  loads: how many loads it has in it (shmem.h).
  */
 extern void base_read(struct paxos_base *base, Recount *recount, uint64 *loads);
+/* Whether the cluster may begin with those rows. */
+extern bool base_is_agreed(const struct paxos_base *rows, const struct paxos_config *config);
 
 /* ---- apply/startup.c */
 

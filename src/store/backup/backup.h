@@ -6,7 +6,6 @@
  *	 manifest.c		what a backup says about its origin, and whether this server can restore it
  *	 prepare.c		closes an empty cluster for a restore
  *	 restore.c		the restore worker: loads the snapshot, and replays the archived log
- *	 takeover.c		replaces the old cluster's leases, membership and term in the restored state
  *	 archive.c		serves the log to an archiver, and records its position
  */
 #ifndef PAXOSKV_BACKUP_BACKUP_H
@@ -43,15 +42,6 @@ extern uint64 restore_prepare(uint64 revision);
 
 /* Whether this process is running a restore that sets aside whatever fails (Z7). */
 extern bool restore_skips_errors;
-
-/* ---- takeover.c; both need a transaction and an active snapshot */
-
-/* Returns the keys in which this cluster has declared its members and archives, as a list of puts in TopMemoryContext. */
-extern List *takeover_save_own_keys(const struct paxos_config *config);
-/* Durably creates RESTORE_MARKER_FILE, which keeps those keys for a restore that has to be repeated. */
-extern void takeover_create_marker(const List *own_keys);
-/* Turns the restored state into this cluster's state at the base of its configuration. */
-extern void takeover_state(ApplyState *state, const struct paxos_config *config, const List *own_keys);
 
 /* ---- archive.c */
 

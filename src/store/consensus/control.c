@@ -127,6 +127,7 @@ void control_begin(ConsensusWorker *consensus, const struct paxos_config *config
 	if (base->length != 0 || config->epoch != 1)
 		return;
 	controller->begin(config);
+	consensus->control->folded = base->slot = config->base.slot;
 	base->length = controller->encode(base->bytes);
 	if (!save(consensus, base))
 		proc_exit(1);

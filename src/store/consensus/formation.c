@@ -41,11 +41,13 @@ static void take_base(ConsensusWorker *consensus)
 	bool restored;
 
 	LWLockAcquire(shared->status_lock, LW_SHARED);
-	/* In physical mode apply starts only after the first election, so the cluster begins without keys. */
+	/* In physical mode apply starts only after the first election, so it takes any keys over then (U29). */
 	known = controller != NULL || (shared->report.database == DATABASE_READY && shared->report.base_known &&
 								   shared->report.base_loads == shared->loads);
 	base = shared->report.base;
-	restored = base.slot > 0 || shared->loads > shared->drops; /* a dump may have no keys */
+	restored = controller != NULL
+				   ? controller->has_earlier_keys()
+				   : base.slot > 0 || shared->loads > shared->drops; /* a dump may have no keys */
 	LWLockRelease(shared->status_lock);
 	consensus->formation.base_slot_min = restored ? (uint64) Max(GetCurrentTimestamp(), 0) : 0;
 	if (known != consensus->formation.base_known || (known && !base_same(&base, &consensus->formation.base)))

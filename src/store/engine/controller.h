@@ -43,6 +43,8 @@ typedef struct Controller
 
 	/* D3, D6: the last slot that was ever folded from the log with that ID, as noted outside its directory.  Call it before any fold. */
 	uint64 (*folded_slot)(const struct paxos_id *store_id);
+	/* U29: whether the operator has ordered a new cluster for data that may have the keys of an earlier one. */
+	bool (*has_earlier_keys)(void);
 	/* For paxos_status(), in any process.  Returns the primary, or 0. */
 	uint32 (*read_term)(uint64 *term);
 } Controller;

@@ -202,8 +202,8 @@ typedef struct TableEngine
 
 /* Ends with NULL. */
 extern const TableEngine *const *table_engines;
-/* In _PG_init(), once the settings are known. */
-extern void engines_choose(void);
+/* In _PG_init(), once the settings are known.  Returns false if paxoskv must stay inactive. */
+extern bool engines_choose(void);
 
 /* Runs the following statement for each engine that has that member. */
 #define foreach_engine(engine, member)                                                                       \

@@ -68,7 +68,7 @@ bool control_has_flag(const struct control *control, int place, enum report_flag
 
 uint64_t control_keep_lsn(const struct control *control)
 {
-	uint64_t oldest = 0;
+	uint64_t oldest = control->archived_lsn;
 
 	for (uint32_t i = 0; i < control->config.n_members; i++)
 	{
@@ -83,7 +83,7 @@ uint64_t control_keep_lsn(const struct control *control)
 void control_init(struct control *control, const struct paxos_config *config)
 {
 	memset(control, 0, sizeof(*control));
-	control->slot = config->base.slot;
+	control->slot = control->durable_slot = config->base.slot;
 	control->config = *config;
 	control->term = FIRST_TERM;
 	control->generation = 1;
@@ -123,6 +123,7 @@ static void renew(struct control *control, const struct control_renewal *renewal
 	/* U10, U11: a majority of the next voters has all that was ever acknowledged, so elections need the old ones no longer. */
 	control->is_established = true;
 	control->voters = control->next_voters;
+	control->archived_lsn = renewal->archived_lsn;
 	if (renewal->durable_slot > control->durable_slot)
 		control->durable_slot = renewal->durable_slot;
 }

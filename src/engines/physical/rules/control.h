@@ -86,6 +86,7 @@ struct control_renewal
 	uint32_t timeout_ms;
 	uint64_t generation;   /* U10: a majority of these voters has acknowledged the barrier; or 0 */
 	uint64_t durable_slot; /* U25: a majority has the rows of this slot in its WAL */
+	uint64_t archived_lsn; /* U26: the archive has all WAL before this; 0 if archiving is off */
 };
 
 enum transfer_cause
@@ -162,6 +163,7 @@ struct control
 	uint64_t renewal_slot;    /* of the last renewal, or of the claim */
 	struct control_renewal renewal;
 	uint64_t durable_slot;
+	uint64_t archived_lsn;
 
 	/* U11: the two sets differ while the voters are changing.  Each change begins a generation. */
 	struct voter_set voters;
@@ -191,7 +193,7 @@ bool voters_have_majority(struct voter_set set, uint32_t places);
 bool control_voters_are_changing(const struct control *control);
 /* The voters of a configuration that is about to follow the current one, by their places in the current one. */
 struct voter_set control_voters_of(const struct control *control, const struct paxos_config *config);
-/* U19: the oldest position that any member needs, or 0 if none has reported one. */
+/* U19: the oldest position that any member or the archive needs, or 0 if none has reported one. */
 uint64_t control_keep_lsn(const struct control *control);
 
 /* ---------------------------------------------------------------- formats (control_format.c) */

@@ -103,6 +103,7 @@ static void code_renewal(Codec *codec, struct control_renewal *renewal)
 	code_u32(codec, &renewal->timeout_ms);
 	code_u64(codec, &renewal->generation);
 	code_u64(codec, &renewal->durable_slot);
+	code_u64(codec, &renewal->archived_lsn);
 }
 
 static void code_transfer(Codec *codec, struct control_transfer *transfer)
@@ -167,6 +168,7 @@ static void code_control(Codec *codec, struct control *control)
 	code_u64(codec, &control->renewal_slot);
 	code_renewal(codec, &control->renewal);
 	code_u64(codec, &control->durable_slot);
+	code_u64(codec, &control->archived_lsn);
 	code_voters(codec, &control->voters);
 	code_voters(codec, &control->next_voters);
 	code_u64(codec, &control->generation);

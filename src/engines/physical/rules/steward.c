@@ -547,6 +547,7 @@ static void describe(const struct turn *t, struct control_command *command)
 	report->flags |= REPORT_RENEWS;
 	command->renewal.generation = has_quorum_at(t, 0) ? steward->generation : 0;
 	command->renewal.durable_slot = steward->durable_slot;
+	command->renewal.archived_lsn = facts->archived_lsn;
 }
 
 /* Whether the others, or this node itself, may be waiting for the report. */

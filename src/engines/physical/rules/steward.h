@@ -116,7 +116,8 @@ struct steward_facts
 	uint64_t quorum_lsn;    /* acknowledged by a majority of the voters that ACTION_COUNT has named */
 	uint64_t successor_lsn; /* acknowledged by the successor */
 	uint64_t applied_slot;  /* the rows of this slot precede flushed_lsn */
-	bool has_commits;       /* some are waiting for the quorum */
+	uint64_t archived_lsn;
+	bool has_commits; /* some are waiting for the quorum */
 	enum job_state drain;
 	uint32_t wanted_voters;         /* places; 0 if no change is wanted */
 	struct control_transfer relief; /* the transfer that the declared membership calls for */

@@ -8,7 +8,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
-#include "store/backup/backup.h"
+#include "store/apply/worker.h"
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/policy_rows.h"
 #include "libs/command/shards.h"

@@ -1,0 +1,14 @@
+/*
+ * physical_files.h - the files in a data directory through which paxosctl and a server in physical mode communicate.
+ */
+#ifndef PAXOSKV_BASE_PHYSICAL_FILES_H
+#define PAXOSKV_BASE_PHYSICAL_FILES_H
+
+/* U20: permits replacing data that is not the cluster's. */
+#define REPLACE_SIGNAL_FILE "paxoskv_replace.signal"
+/* U29: at its next start, the server forgets its cluster.  It then forms or joins another, as its configuration says. */
+#define RESET_SIGNAL_FILE "paxoskv_reset.signal"
+/* U26: the server creates this when it begins an archive recovery, and runs without paxoskv while it exists. */
+#define RESTORED_FILE "paxoskv_restored"
+
+#endif /* PAXOSKV_BASE_PHYSICAL_FILES_H */

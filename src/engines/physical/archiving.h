@@ -1,0 +1,16 @@
+/*
+ * archiving.h - keeps the WAL archive complete across changes of the primary (U26).
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_ARCHIVING_H
+#define PAXOSKV_ENGINES_PHYSICAL_ARCHIVING_H
+
+#include "postgres.h"
+
+#include "engines/physical/rules/control.h"
+
+/* For the steward, between writing the fillers and promoting: queues what earlier primaries may not have archived. */
+extern void archiving_take_over(const struct control *control);
+/* For the WAL keeper: publishes how far the primary's archiver has come. */
+extern void archiving_follow(void);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_ARCHIVING_H */
