@@ -13,6 +13,7 @@
 #include "store/catalog/policy_rows.h"
 #include "libs/command/shards.h"
 #include "store/engine/engine.h"
+#include "store/shards/state/state.h"
 #include "store/shared/backup_board.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
@@ -102,7 +103,7 @@ static List *keys_in_marker(void)
 List *takeover_save_own_keys(const struct paxos_config *config)
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
-	char *id = cluster_id_text(&config->cluster_id);
+	char *id = shard_cluster_id_text(&config->cluster_id);
 	List *own = NIL;
 	ListCell *cell;
 
