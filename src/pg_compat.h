@@ -428,6 +428,17 @@ static inline void compat_reindex_table(Oid table)
 #define compat_leave_commit_queue(process) SHMQueueDelete(&(process)->syncRepLinks)
 #endif
 
+/* Splitting pg_hba.conf into tokens without raising errors; for who includes libpq/hba.h and storage/fd.h. */
+#if PG_VERSION_NUM >= 160000
+#define compat_open_auth_file(path) open_auth_file(path, DEBUG3, 0, NULL)
+#define compat_tokenize_auth_file(path, file, lines) tokenize_auth_file(path, file, lines, DEBUG3, 0)
+#define compat_free_auth_file(file) free_auth_file(file, 0)
+#else
+#define compat_open_auth_file(path) AllocateFile(path, "r")
+#define compat_tokenize_auth_file(path, file, lines) ((void) tokenize_auth_file(path, file, lines, DEBUG3))
+#define compat_free_auth_file(file) ((void) FreeFile(file))
+#endif
+
 /* Version 15's pg_rewind takes the timelines of both servers from their last checkpoints. */
 #define COMPAT_REWIND_GOES_BY_CHECKPOINT (PG_VERSION_NUM < 160000)
 

@@ -3,6 +3,8 @@
  */
 #include "postgres.h"
 
+#include "engines/physical/condition.h"
+
 #include "base/role_names.h"
 #include "engines/engines.h"
 #include "engines/physical/board.h"
@@ -147,4 +149,6 @@ const Replicator physical_replicator = {
 	.mark = physical_mark,
 	.admit_peer = senders_admit,
 	.transfer = switchover_request,
+	.read_term = board_read_term,
+	.describe_member = condition_of_member,
 };

@@ -426,6 +426,10 @@ static struct state_message full_state(void)
 	m.table_support = TABLES_FORMAT_2, m.stopped = true, m.recoveries = UINT32_MAX;
 	m.vitals = 3, m.relay_roles = UINT32_MAX, m.vitals_asked = UINT64_MAX, m.vitals_answered = 7;
 	m.connections = UINT32_MAX - 1, m.connection_limit = UINT32_MAX;
+	m.details.certificate_ends_at = INT64_MAX, m.details.ssl_ends_at = -1;
+	m.details.wal_limit = UINT64_MAX, m.details.replay_lag_ms = UINT64_MAX - 1;
+	memset(m.details.replay_error, 'e', sizeof(m.details.replay_error) - 1);
+	memset(m.configuration, 'c', sizeof(m.configuration) - 1);
 	m.log.first_slot = UINT64_MAX / 2, m.log.n = LOG_HASHES_MAX;
 	for (uint64_t i = 0; i < LOG_HASHES_MAX; i++)
 		m.log.hashes[i] = ~i;

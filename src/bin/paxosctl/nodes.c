@@ -26,8 +26,27 @@ static enum exit_status show(struct session *session, const struct arguments *ar
 	return status;
 }
 
+/* In physical mode a node's data comes by WAL, so its position in the log says little. */
 enum exit_status run_nodes(struct session *session, const struct arguments *arguments)
 {
+	static const struct statement mode = {
+		.query = {.text = "SELECT pg_catalog.current_setting('paxoskv.physical', true)"}};
+	enum exit_status status;
+	PGresult *row;
+	bool is_physical;
+
+	connection_avoid_relay(&session->connection, true);
+	if ((row = request(session, arguments, &mode, &status)) == NULL)
+		return status;
+	is_physical = strcmp(PQgetvalue(row, 0, 0), "on") == 0;
+	PQclear(row);
+	if (is_physical)
+		return show(session, arguments,
+					"node_id, address, voter, wal_state, is_successor, wal_lag_bytes, coalesce(trouble, "
+					"replay_error) AS trouble",
+					"paxoskv.nodes JOIN paxoskv.stat_physical AS p (member_id, wal_state, is_successor, "
+					"wal_lag_bytes)"
+					" ON member_id OPERATOR(pg_catalog.=) node_id ORDER BY node_id");
 	return show(session, arguments, "node_id, address, leader, connected, applied_slot, lag_slots, trouble",
 				"paxoskv.nodes ORDER BY node_id");
 }

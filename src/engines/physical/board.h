@@ -7,6 +7,7 @@
  *	 steward_worker.c	gathers the facts for those decisions, and carries them out
  *	 switchover.c		paxos_transfer_primary(), and the drain that precedes a transfer
  *	 wal_keeper.c		retains WAL for the other members, and does whatever else may wait for a disk
+ *	 condition.c		what the health checks need to know about this node and the other members
  *	 receiver.c			the WAL receiver's connection, and the fence
  *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
  *	 timelines.c		timeline history files, and promotion
@@ -93,6 +94,7 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 has_steward_run;
 	pg_atomic_uint32 may_read; /* U13: as a standby */
 	pg_atomic_uint32 blocker;  /* the process that has made the last drain fail */
+	pg_atomic_uint32 is_cloning;
 
 	/* Written by the WAL keeper. */
 	pg_atomic_uint64 keep_lsn;

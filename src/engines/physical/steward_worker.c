@@ -505,6 +505,7 @@ static bool take_step(StewardWorker *worker, const struct control *control, bool
 	heard_ms = lease->heard_ms;
 	primary_unlock_lease();
 	act(worker, action);
+	pg_atomic_write_u32(&physical_board->is_cloning, worker->steward.state == STEWARD_CLONING);
 	if (has_command)
 		(void) physical_post(MAILBOX_STEWARD, &command);
 	publish_term(worker, heard_ms);

@@ -19,6 +19,7 @@
 #include "pg_compat.h"
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
+#include "engines/physical/condition.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/rejoin.h"
@@ -80,6 +81,7 @@ static void advance_slot(WalKeeper *keeper, XLogRecPtr own_redo)
 	XLogRecPtr wanted = Max(kept, Min(control_keep_lsn(physical_read_control()), own_redo));
 	uint64 limit = retention_limit(end > kept ? end - kept : 0);
 
+	pg_atomic_write_u64(&paxos_shared->state.vitals.wal_limit, limit);
 	if (end > wanted && end - wanted > limit)
 	{
 		if (end - limit <= own_redo && log_limit_pass(&keeper->give_ups, clock_ms(), NULL))
@@ -132,6 +134,7 @@ static long take_turn(void *state, bool has_new_settings)
 		(!is_full || MyReplicationSlot != NULL || SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
 		retain_wal(keeper);
 	archiving_follow();
+	condition_measure();
 	if (postmaster_has_stale_settings())
 	{
 		ereport(LOG,

@@ -20,6 +20,21 @@ enum table_support
 	TABLES_FORMAT_2 = 5
 };
 
+#define STATE_CONFIGURATION_MAX 6144
+
+/* For paxos_health().  All zero from version 0.5.0. */
+struct state_details
+{
+	/* In seconds since 1970, or 0 if there is no such certificate. */
+	int64_t certificate_ends_at; /* the node's own, or a CA of its chain */
+	int64_t ssl_ends_at;         /* those in ssl_cert_file */
+
+	/* In physical mode. */
+	uint64_t wal_limit; /* how many bytes of WAL it would retain for other members */
+	uint64_t replay_lag_ms;
+	char replay_error[256];
+};
+
 struct state_message
 {
 	uint32_t from;
@@ -59,6 +74,9 @@ struct state_message
 	uint32_t connection_limit; /* how many ordinary roles may use */
 	uint64_t vitals_asked;     /* a new number asks the reader to send a message at once */
 	uint64_t vitals_answered;  /* the last such number that the sender has had from the reader */
+	struct state_details details;
+	char configuration
+		[STATE_CONFIGURATION_MAX]; /* see shared/vitals.h; empty unless this is a direct answer */
 };
 
 #endif /* PAXOSKV_TRANSPORT_STATE_MESSAGE_H */

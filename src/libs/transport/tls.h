@@ -63,6 +63,9 @@ bool tls_context_verifies(const struct tls_context *context);
 /* When this node's certificate or one of its CAs expires, in seconds since 1970. */
 int64_t tls_context_ends_at(const struct tls_context *context);
 
+/* When the first of the certificates in a PEM file expires; 0: it has none, or cannot be read. */
+int64_t tls_file_ends_at(const char *path);
+
 /* When the first CRL of those CAs expires; 0: none does.  Reads the CRL directory. */
 int64_t tls_context_crl_ends_at(const struct tls_context *context);
 

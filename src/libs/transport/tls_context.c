@@ -43,6 +43,19 @@ int64_t tls_end_of(const X509 *certificate, const STACK_OF(X509) * chain)
 	return end;
 }
 
+int64_t tls_file_ends_at(const char *path)
+{
+	BIO *file = BIO_new_file(path, "r");
+	int64_t end = 0;
+
+	for (X509 *next; file != NULL && (next = PEM_read_bio_X509(file, NULL, NULL, NULL)) != NULL;
+		 X509_free(next))
+		end = earlier(end, tls_end_of(next, NULL));
+	BIO_free(file);
+	ERR_clear_error();
+	return end;
+}
+
 /* False, with the words that the format makes. */
 __attribute__((format(printf, 2, 3))) static bool fail(char error[TLS_ERROR_MAX], const char *format, ...)
 {

@@ -31,6 +31,22 @@ static void put_point(struct point_parts *parts, const struct state_point *from)
 	to->hash = (ProtobufCBinaryData){HASH_BYTES, parts->hash};
 }
 
+static void put_vitals(Paxoskv__State *to, const struct state_message *message)
+{
+	to->vitals = message->vitals;
+	to->relay_roles = message->relay_roles;
+	to->connections = message->connections;
+	to->connection_limit = message->connection_limit;
+	to->vitals_asked = message->vitals_asked;
+	to->vitals_answered = message->vitals_answered;
+	to->configuration = (char *) message->configuration;
+	to->certificate_ends_at = message->details.certificate_ends_at;
+	to->ssl_ends_at = message->details.ssl_ends_at;
+	to->wal_limit = message->details.wal_limit;
+	to->replay_lag_ms = message->details.replay_lag_ms;
+	to->replay_error = (char *) message->details.replay_error;
+}
+
 bool wire_encode_state(const struct state_message *message, const struct paxos_id *cluster_id,
 					   struct wire_encoded *out)
 {
@@ -74,12 +90,7 @@ bool wire_encode_state(const struct state_message *message, const struct paxos_i
 	to.table_support = message->table_support;
 	to.stopped = message->stopped;
 	to.recoveries = message->recoveries;
-	to.vitals = message->vitals;
-	to.relay_roles = message->relay_roles;
-	to.connections = message->connections;
-	to.connection_limit = message->connection_limit;
-	to.vitals_asked = message->vitals_asked;
-	to.vitals_answered = message->vitals_answered;
+	put_vitals(&to, message);
 	if (!wire_put_fixed(out, WIRE_STATE, 0, paxoskv__state__get_packed_size(&to)))
 		return false;
 	paxoskv__state__pack(&to, out->head + WIRE_FIXED_BYTES);
@@ -138,6 +149,29 @@ static bool get_log(struct state_message *m, const Paxoskv__State *from)
 	return true;
 }
 
+/* A later version may send longer texts, which are then ignored. */
+static void get_text(char *to, size_t size, const char *from)
+{
+	if (strlen(from) < size)
+		memcpy(to, from, strlen(from) + 1);
+}
+
+static void get_vitals(struct state_message *m, const Paxoskv__State *from)
+{
+	m->vitals = from->vitals;
+	m->relay_roles = from->relay_roles;
+	m->connections = from->connections;
+	m->connection_limit = from->connection_limit;
+	m->vitals_asked = from->vitals_asked;
+	m->vitals_answered = from->vitals_answered;
+	get_text(m->configuration, sizeof(m->configuration), from->configuration);
+	m->details.certificate_ends_at = from->certificate_ends_at;
+	m->details.ssl_ends_at = from->ssl_ends_at;
+	m->details.wal_limit = from->wal_limit;
+	m->details.replay_lag_ms = from->replay_lag_ms;
+	get_text(m->details.replay_error, sizeof(m->details.replay_error), from->replay_error);
+}
+
 enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct wire_decoded *d)
 {
 	struct state_message *m = &d->state;
@@ -158,12 +192,7 @@ enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct
 	m->table_support = from->table_support;
 	m->stopped = from->stopped;
 	m->recoveries = from->recoveries;
-	m->vitals = from->vitals;
-	m->relay_roles = from->relay_roles;
-	m->connections = from->connections;
-	m->connection_limit = from->connection_limit;
-	m->vitals_asked = from->vitals_asked;
-	m->vitals_answered = from->vitals_answered;
+	get_vitals(m, from);
 	return get_points(&m->points, from) && get_recount(m, from) && get_log(m, from) ? WIRE_OK
 																					: WIRE_MALFORMED;
 }

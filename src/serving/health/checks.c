@@ -5,20 +5,29 @@
  */
 #include "postgres.h"
 
+#include "utils/builtins.h"
+
 #include "serving/health/evidence.h"
 #include "serving/health/health.h"
 #include "serving/term/majors.h"
 #include "serving/term/replicator.h"
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
+#include "store/shared/settings.h"
 
 #define REPLAY_BLOCKED_MS 1000
 #define REPLAY_LAG_MS 5000
+#define CERTIFICATE_WARNING_DAYS 30
 #define CANNOT_VOTE (VITAL_LOG_FULL | VITAL_LOG_HANGS)
 #define CANNOT_SERVE                                                                                         \
 	(VITAL_REFUSES_CALLS | VITAL_LOG_FULL | VITAL_LOG_HANGS | VITAL_STOPPING | VITAL_CONNECTIONS_FULL)
 
 #define SEE_STATUS "See paxos_status() and the server log on that node."
+#define REPLACE_NODE                                                                                         \
+	"If it is lost, run \"paxosctl join --force\" on an empty server, or call paxos_replace_node()."
+#define REPLACE_DATA "create the file paxoskv_replace.signal in its data directory."
+#define REPAIR_STANDBY                                                                                       \
+	"See its server log, and repair the disk. If a standby's data is damaged, " REPLACE_DATA
 #define FREE_SPACE "Free some space on that file system, or enlarge it."
 #define FREE_CONNECTIONS "Close idle sessions, use a pooler, or increase max_connections."
 
@@ -68,7 +77,7 @@ static void check_service(Checker *checker)
 	{
 		problem = "cannot reach a quorum";
 		remedy = "Start the nodes that are down, or repair the network. If only this node is cut off, use "
-				 "another.";
+				 "another. If their data is gone, see \"A majority is lost\" in the manual.";
 	}
 	else if (evidence->admission != ADMIT)
 		problem = psprintf("refuses calls, and its role is \"%s\"", status->role);
@@ -91,6 +100,20 @@ static void check_service(Checker *checker)
 			   (HealthProblem){UNAVAILABLE, status->node_id, checker->check, problem, remedy});
 }
 
+static bool streams(const NodeEvidence *node)
+{
+	return node->wal.state == MEMBER_STREAMING || node->wal.state == MEMBER_CATCHING_UP;
+}
+
+/* In physical mode, a commit needs the WAL of its voters.  Nobody streams while there is no primary, which has a check of its own. */
+static bool stores_writes(const Evidence *evidence, const NodeEvidence *node)
+{
+	if (!node->answers || (node->vitals & CANNOT_VOTE) != 0)
+		return false;
+	return !paxoskv_physical || evidence->view.primary_id == 0 || node->id == evidence->view.primary_id ||
+		   streams(node);
+}
+
 /* G13: the node that is lost may be the leader, so the rest must be an election quorum, which is never the smaller one. */
 static void check_quorum(Checker *checker)
 {
@@ -100,8 +123,7 @@ static void check_quorum(Checker *checker)
 	uint32 working = 0;
 
 	for (int i = 0; i < evidence->n_nodes; i++)
-		working += evidence->nodes[i].status->voter && evidence->nodes[i].answers &&
-				   (evidence->nodes[i].vitals & CANNOT_VOTE) == 0;
+		working += evidence->nodes[i].status->voter && stores_writes(evidence, &evidence->nodes[i]);
 	if (working < quorums.write)
 		report(checker, UNAVAILABLE,
 			   psprintf("Only %u of %u voters can store writes, and a commit needs %u.", working,
@@ -137,15 +159,23 @@ static void check_member(Checker *checker)
 	if (!checker->health.is_current &&
 		find_node(checker->evidence, checker->evidence->status.node_id) == NULL)
 		return;
-	if (!node->answers)
+	if (!node->answers && node->wal.state == MEMBER_REWINDING)
+		report(checker, DEGRADED,
+			   psprintf("Node %u does not answer, and is probably being rewound.", node->id),
+			   "Wait for it; see its server log. Start it if it is not running.");
+	else if (!node->answers)
 		report(checker, DEGRADED,
 			   psprintf("Node %u does not answer%s%s.", node->id, trouble[0] != '\0' ? ": " : "", trouble),
-			   "Start it, or repair the network. If it is lost, call paxos_replace_node().");
+			   checker->health.is_current ? "Start it, or repair the network. " REPLACE_NODE
+										  : "Start it, or repair the network.");
 	else if (trouble[0] != '\0')
 		report(checker, DEGRADED, psprintf("Node %u has a problem: %s.", node->id, trouble), SEE_STATUS);
-	else if (strcmp(node->status->state, "copying") == 0)
+	else if (strcmp(node->status->state, "copying") == 0 && !paxoskv_physical)
 		report(checker, DEGRADED, psprintf("Node %u is still copying the data.", node->id),
 			   "Wait for it; see paxoskv.snapshot_progress on that node.");
+	else if (strcmp(node->status->state, "copying") == 0 && node->wal.state == MEMBER_STREAMING)
+		report(checker, DEGRADED, psprintf("Node %u does not vote yet.", node->id),
+			   "Wait for it; see paxoskv.changes on the primary.");
 }
 
 static const struct
@@ -176,6 +206,12 @@ static const struct
 	 "Increase max_worker_processes, and restart that node."},
 	{VITAL_CONNECTIONS_LOW, "connections", "uses over 90% of its connection slots", FREE_CONNECTIONS},
 	{VITAL_CONNECTIONS_FULL, "connections", "has no free connection slot", FREE_CONNECTIONS},
+	{VITAL_ARCHIVING_FAILS, "archiving", "fails to archive its WAL",
+	 "See pg_stat_archiver and the server log on that node. Until this is fixed, the archive lacks the "
+	 "latest "
+	 "commits, and pg_wal grows."},
+	{VITAL_LISTENS_LOCALLY, "configuration", "cannot be reached by the other nodes while it is the primary",
+	 "Add its network address to listen_addresses, and restart it."},
 };
 
 /* The detail of paxos_status() covers the problems that have no check of their own. */
@@ -189,7 +225,9 @@ static void check_vitals(Checker *checker)
 			health_add(&checker->health,
 					   (HealthProblem){DEGRADED, node->id, vital_checks[i].check,
 									   psprintf("Node %u %s.", node->id, vital_checks[i].problem),
-									   vital_checks[i].remedy});
+									   paxoskv_physical && vital_checks[i].vital == VITAL_STORAGE_FAILS
+										   ? REPAIR_STANDBY
+										   : vital_checks[i].remedy});
 	if ((node->vitals & VITAL_READ_ONLY) != 0 && node->status->voter)
 		report(checker, node->id == checker->evidence->view.primary_id ? UNAVAILABLE : DEGRADED,
 			   psprintf("Sessions on node %u are read-only by default.", node->id),
@@ -201,7 +239,86 @@ static void check_vitals(Checker *checker)
 			   SEE_STATUS);
 }
 
-/* ---------------------------------------------------------------- primary mode */
+/* ---------------------------------------------------------------- what nodes keep in files */
+
+static void check_expiry(Checker *checker, int64 ends_at, const char *what)
+{
+	int64 now = (int64) time(NULL);
+
+	if (ends_at == 0 || ends_at >= now + (int64) CERTIFICATE_WARNING_DAYS * SECS_PER_DAY)
+		return;
+	report(checker, DEGRADED,
+		   psprintf("On node %u, %s %s.", checker->node->id, what,
+					ends_at <= now ? "has expired"
+					: ends_at < now + 2 * SECS_PER_DAY
+						? "expires in less than two days"
+						: psprintf("expires in %d days", (int) ((ends_at - now) / SECS_PER_DAY))),
+		   "Run \"sudo paxosctl renew\" on that node. If you have provided the certificate, replace it, and "
+		   "reload "
+		   "the configuration.");
+}
+
+/* Open connections outlast their certificates, so nothing else shows this until a node restarts. */
+static void check_certificates(Checker *checker)
+{
+	const struct state_details *details = &checker->node->details;
+
+	check_expiry(checker, details->certificate_ends_at, "the node's certificate or that of its CA");
+	if (details->ssl_ends_at != details->certificate_ends_at)
+		check_expiry(checker, details->ssl_ends_at, "a certificate in ssl_cert_file");
+}
+
+/* A replica never becomes the primary, and may differ on purpose. */
+static bool has_configuration(const NodeEvidence *node)
+{
+	return node != NULL && node->configuration != NULL && node->status->voter;
+}
+
+/*
+ * Appends the names of the entries in "own" that "other" lacks, or has with another value.  Major versions differ in their defaults
+ * and in the settings that they have, so only a custom setting can be missing.
+ */
+static void list_differences(StringInfo names, const char *own, const char *other, bool only_missing)
+{
+	for (const char *equals; (own = strchr(own, '\n')) != NULL && (equals = strchr(own, '=')) != NULL;
+		 own = equals)
+	{
+		const char *key = pnstrdup(own, equals + 1 - own);
+		const char *match = strstr(other, key);
+		const char *theirs = match != NULL ? match + strlen(key) : "";
+		bool differs = strchr(key, '.') != NULL;
+
+		if (equals[1] != '\0' && theirs[0] != '\0')
+			differs = !only_missing && strncmp(equals + 2, theirs + 1, CONFIGURATION_HASH_DIGITS) != 0 &&
+					  (equals[1] != CONFIGURATION_IS_DEFAULT || theirs[0] != CONFIGURATION_IS_DEFAULT);
+		if (differs)
+			appendStringInfo(names, "%s%.*s", names->len > 0 ? ", " : "", (int) (equals - own - 1), own + 1);
+	}
+}
+
+/* Each voter is compared with the primary, or else with the first one. */
+static void check_configuration(Checker *checker)
+{
+	const Evidence *evidence = checker->evidence;
+	const NodeEvidence *model = find_node(evidence, evidence->view.primary_id);
+	const NodeEvidence *node = checker->node;
+	StringInfo names = makeStringInfo();
+
+	if (!has_configuration(node))
+		return;
+	for (int i = 0; !has_configuration(model); i++)
+		model = &evidence->nodes[i];
+	list_differences(names, node->configuration, model->configuration, false);
+	list_differences(names, model->configuration, node->configuration, true);
+	if (names->len > 0)
+		report(
+			checker, DEGRADED,
+			psprintf("Node %u differs from node %u in %s.", node->id, model->id, names->data),
+			"Make the same change on all nodes, and reload their configuration. Neither the files nor ALTER "
+			"SYSTEM are replicated.");
+}
+
+/* ---------------------------------------------------------------- with a primary */
 
 static const char *why_primary_fails(const Evidence *evidence)
 {
@@ -213,7 +330,7 @@ static const char *why_primary_fails(const Evidence *evidence)
 		return "It does not accept logins or writes.";
 	if ((primary->vitals & VITAL_SERVES_AS_PRIMARY) == 0)
 		return "Its term has expired, is being transferred, or is waiting for replay.";
-	return succession_obstacle(primary->id);
+	return paxoskv_physical ? NULL : succession_obstacle(primary->id);
 }
 
 static void check_primary(Checker *checker)
@@ -240,22 +357,41 @@ static void check_database(Checker *checker)
 			   "transaction, or turn that setting off for the roles that write.");
 }
 
+static const char *physical_obstacle(const NodeEvidence *node)
+{
+	if (!node->wal.votes)
+		return "It is not a voting member, or is about to lose its vote.";
+	if (node->wal.state == MEMBER_DOWN)
+		return "It is not reachable.";
+	if (node->wal.state == MEMBER_CATCHING_UP)
+		return "It has not caught up with the primary.";
+	if (node->wal.state != MEMBER_STREAMING && node->wal.state != MEMBER_PRIMARY)
+		return "It does not stream from a primary.";
+	if ((node->vitals & VITAL_STORAGE_FAILS) != 0)
+		return "Its storage is failing.";
+	return (node->vitals & VITAL_LISTENS_LOCALLY) != 0 ? "The other nodes could not connect to it." : NULL;
+}
+
 const char *health_obstacle(uint32 node_id)
 {
-	const char *obstacle = succession_failover_obstacle(node_id);
-	uint32 vitals = evidence_last_vitals(node_id);
+	NodeEvidence node = evidence_recall(node_id);
+	const char *obstacle =
+		paxoskv_physical ? physical_obstacle(&node) : succession_failover_obstacle(node_id);
+	uint32 vitals = node.vitals;
 
 	if (obstacle != NULL)
 		return obstacle;
 	if ((vitals & CANNOT_SERVE) != 0)
 		return "It does not accept logins or writes.";
-	if ((obstacle = succession_slots_obstacle(node_id)) != NULL)
+	if (!paxoskv_physical && (obstacle = succession_slots_obstacle(node_id)) != NULL)
 		return obstacle;
 	if ((vitals & VITAL_READ_ONLY) != 0)
 		return "Its sessions are read-only by default.";
 	if ((vitals & VITAL_BUILDS_UNIQUE_INDEX) != 0)
 		return "It is building a unique index.";
-	return succession_lacks_relay(node_id) ? "No other secondary can relay sessions to it." : NULL;
+	return !paxoskv_physical && succession_lacks_relay(node_id)
+			   ? "No other secondary can relay sessions to it."
+			   : NULL;
 }
 
 static void check_successor(Checker *checker)
@@ -266,7 +402,7 @@ static void check_successor(Checker *checker)
 		if (evidence->nodes[i].id != evidence->view.primary_id && evidence->nodes[i].answers &&
 			health_obstacle(evidence->nodes[i].id) == NULL)
 			return;
-	if (evidence->quorums.voters > 1)
+	if (evidence->quorums.voters > 1 && (!paxoskv_physical || evidence->view.primary_id != 0))
 		report(checker, DEGRADED, "No other node could take over as the primary.",
 			   "Fix the problems of the secondaries, and keep the primary running until then.");
 }
@@ -421,6 +557,71 @@ static void check_copies(Checker *checker)
 			"Then call it on each secondary whose replay has stopped, and run paxos_verify().");
 }
 
+/* ---------------------------------------------------------------- physical mode */
+
+static const struct
+{
+	const char *problem; /* follows "Node N" */
+	const char *remedy;
+} standby_checks[] = {
+	[MEMBER_CATCHING_UP] = {"is catching up with the primary", "Wait for it; see paxoskv.stat_physical."},
+	[MEMBER_WAITING] =
+		{"does not stream from the primary",
+		 "If this persists, see its server log, and check that it can log in at the primary's SQL port."},
+	[MEMBER_CLONING] = {"is cloning the primary",
+						"Wait for it; paxoskv.stat_physical on the primary shows the progress."},
+	[MEMBER_REWINDING] = {"has WAL that the primary lacks, and has to be rewound",
+						  "It does that automatically. If this persists, see its server log."},
+	[MEMBER_FOREIGN_DATA] = {"has data that is not the cluster's",
+							 "To have that data replaced, " REPLACE_DATA},
+	[MEMBER_LOST_WAL] = {"has lost WAL, and cannot vote until it has cloned a primary",
+						 "Check its disk. If there is no primary, start the other nodes."}};
+
+static void check_standby(Checker *checker)
+{
+	const NodeEvidence *node = checker->node;
+	MemberState state = node->wal.state == MEMBER_DOWN ? MEMBER_WAITING : node->wal.state;
+	const char *error = state == MEMBER_WAITING ? node->details.replay_error : "";
+
+	if (node->id == checker->evidence->view.primary_id || state == MEMBER_PRIMARY ||
+		(state == MEMBER_WAITING && checker->evidence->view.primary_id == 0))
+		return;
+	if (state != MEMBER_STREAMING)
+		report(checker, DEGRADED,
+			   psprintf("Node %u %s.%s%s", node->id, standby_checks[state].problem,
+						error[0] != '\0' ? " " : "", error),
+			   standby_checks[state].remedy);
+	else if (node->details.replay_lag_ms >= REPLAY_LAG_MS)
+		report(checker, DEGRADED,
+			   psprintf("Replay on node %u is %u s behind.", node->id,
+						(unsigned int) (node->details.replay_lag_ms / 1000)),
+			   "Check its disk, its network and pg_is_wal_replay_paused(), and end long queries on it.");
+}
+
+static const char *pretty_size(uint64 bytes)
+{
+	return TextDatumGetCString(DirectFunctionCall1(pg_size_pretty, Int64GetDatum((int64) bytes)));
+}
+
+/* U19: any node may be the primary when the member returns, but the present one is the most likely. */
+static void check_retained_wal(Checker *checker)
+{
+	const NodeEvidence *primary = find_node(checker->evidence, checker->evidence->view.primary_id);
+	const NodeEvidence *node = checker->node;
+	uint64 limit = primary != NULL ? primary->details.wal_limit : 0;
+
+	if (node->answers || limit == 0 || !node->wal.has_position || node->wal.retained_bytes < limit / 4 * 3)
+		return;
+	report(checker, DEGRADED,
+		   psprintf("Node %u needs %s of WAL, and the primary retains at most %s.", node->id,
+					pretty_size(node->wal.retained_bytes), pretty_size(limit)),
+		   node->wal.retained_bytes > limit
+			   ? "Start it, and it will clone the primary if that WAL is gone. " REPLACE_NODE
+			   : "Start it soon, or it will have to clone the primary. To retain more, free some disk space, "
+				 "or raise "
+				 "max_slot_wal_keep_size.");
+}
+
 /* ---------------------------------------------------------------- the table */
 
 typedef enum Scope
@@ -430,12 +631,14 @@ typedef enum Scope
 	EACH_LIVE_MEMBER
 } Scope;
 
-/* Each includes the one before it. */
+/* Each includes those before it, except that the last two exclude each other. */
 typedef enum Requirement
 {
 	ALWAYS,
 	IF_CURRENT, /* as check_service() has found */
-	IN_PRIMARY_MODE
+	WITH_TERM,
+	IN_PRIMARY_MODE,
+	IN_PHYSICAL_MODE
 } Requirement;
 
 static const struct
@@ -446,20 +649,24 @@ static const struct
 	Requirement requirement;
 } checks[] = {
 	{"service", check_service, ONCE, ALWAYS},
-	{"primary", check_primary, ONCE, IN_PRIMARY_MODE},
+	{"primary", check_primary, ONCE, WITH_TERM},
 	{"database", check_database, ONCE, IN_PRIMARY_MODE},
 	{"node", check_member, EACH_MEMBER, ALWAYS},
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
+	{"standby", check_standby, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
+	{"retained_wal", check_retained_wal, EACH_MEMBER, IN_PHYSICAL_MODE},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},
-	{"successor", check_successor, ONCE, IN_PRIMARY_MODE},
+	{"successor", check_successor, ONCE, WITH_TERM},
 	{"version", check_version, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"replay", check_replay, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"relay", check_relay, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
-	{"relay_roles", check_relay_roles, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
+	{"relay_roles", check_relay_roles, EACH_LIVE_MEMBER, WITH_TERM},
 	{"relay_roles", check_local_roles, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
-	{"connections", check_room_for_sessions, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
+	{"connections", check_room_for_sessions, EACH_LIVE_MEMBER, WITH_TERM},
 	{"copies", check_copies, ONCE, IN_PRIMARY_MODE},
+	{"configuration", check_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
+	{"certificate", check_certificates, EACH_LIVE_MEMBER, ALWAYS},
 };
 
 Health health_of_cluster(void)
@@ -470,7 +677,8 @@ Health health_of_cluster(void)
 	for (int i = 0; i < (int) lengthof(checks); i++)
 	{
 		if ((checks[i].requirement >= IF_CURRENT && !checker.health.is_current) ||
-			(checks[i].requirement >= IN_PRIMARY_MODE && evidence->view.term == 0))
+			(checks[i].requirement >= WITH_TERM && evidence->view.term == 0) ||
+			checks[i].requirement == (paxoskv_physical ? IN_PRIMARY_MODE : IN_PHYSICAL_MODE))
 			continue;
 		checker.check = checks[i].name;
 		for (int k = 0; k < (checks[i].scope == ONCE ? 1 : evidence->n_nodes); k++)

@@ -45,39 +45,51 @@ bool health_try_lock_keys(void)
 	return is_locked;
 }
 
-static void read_answer(Evidence *evidence, NodeEvidence *node, uint64 asked)
+/* A peer's text can be in any encoding, and may have been cut within a character. */
+static char *to_ascii(char *text)
+{
+	for (char *next = text; *next != '\0'; next++)
+		if (IS_HIGHBIT_SET(*next))
+			*next = '?';
+	return text;
+}
+
+/* "log_end" may be NULL. */
+static NodeEvidence read_answer(uint32 node_id, uint64 asked, uint64 *log_end)
 {
 	const StateBoard *board = &paxos_shared->state;
+	NodeEvidence node = {.id = node_id};
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	for (int i = 0; i < board->n_nodes; i++)
 	{
 		const NodeState *state = &board->nodes[i];
 
-		if (state->node_id != node->id || state->vitals == 0 || state->vitals_answered < asked)
+		if (state->node_id != node_id || state->vitals == 0 || state->vitals_answered < asked)
 			continue;
-		node->answers = true;
-		node->vitals = state->vitals | (state->stopped || state->diverged ? VITAL_REFUSES_CALLS : 0);
-		node->relay_roles = state->relay_roles;
-		node->connections = state->connections;
-		node->connection_limit = state->connection_limit;
-		if (node->status->self && evidence->log_end == 0)
-			evidence->log_end = board->log_end;
+		node.answers = true;
+		node.vitals = state->vitals | (state->stopped || state->diverged ? VITAL_REFUSES_CALLS : 0);
+		node.relay_roles = state->relay_roles;
+		node.connections = state->connections;
+		node.connection_limit = state->connection_limit;
+		node.details = state->details;
+		if ((state->vitals & VITAL_TELLS_CONFIGURATION) != 0 && state->configuration[0] != '\0')
+			node.configuration = to_ascii(pstrdup(state->configuration));
+		if (log_end != NULL && *log_end == 0)
+			*log_end = board->log_end;
 	}
 	LWLockRelease(paxos_shared->status_lock);
+	(void) to_ascii(node.details.replay_error);
+	return node;
 }
 
-uint32 evidence_last_vitals(uint32 node_id)
+NodeEvidence evidence_recall(uint32 node_id)
 {
-	const StateBoard *board = &paxos_shared->state;
-	uint32 vitals = 0;
+	NodeEvidence node = read_answer(node_id, 0, NULL);
 
-	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	for (int i = 0; i < board->n_nodes; i++)
-		if (board->nodes[i].node_id == node_id)
-			vitals = board->nodes[i].vitals;
-	LWLockRelease(paxos_shared->status_lock);
-	return vitals;
+	if (paxoskv_physical)
+		node.wal = replicator->describe_member(node_id, node.vitals);
+	return node;
 }
 
 /* Returns false if an answer is missing that may still come. */
@@ -92,11 +104,12 @@ static bool read_answers(Evidence *evidence, MembersView *members, uint64 asked)
 	{
 		const MemberStatus *status = &evidence->status.nodes[i];
 		int place = config_find(&members->config, status->node_id);
-		NodeEvidence node = {.id = status->node_id, .status = status};
+		NodeEvidence node;
 
 		if (place < 0 || members->config.members[place].leaving)
 			continue;
-		read_answer(evidence, &node, asked);
+		node = read_answer(status->node_id, asked, status->self ? &evidence->log_end : NULL);
+		node.status = status;
 		is_complete &= node.answers || !status->connected || !members->servers[place].live;
 		evidence->nodes[evidence->n_nodes++] = node;
 	}
@@ -183,7 +196,7 @@ Evidence *evidence_gather(void)
 	Evidence *evidence = palloc0(sizeof(Evidence));
 
 	client_status(&evidence->status);
-	evidence->admission = paxos_shared == NULL || RecoveryInProgress()
+	evidence->admission = paxos_shared == NULL || (RecoveryInProgress() && !paxoskv_physical)
 							  ? ADMIT_DORMANT
 							  : (Admission) pg_atomic_read_u32(&paxos_shared->admission);
 	if (evidence->admission != ADMIT && evidence->admission != ADMIT_NO_QUORUM)
@@ -191,5 +204,10 @@ Evidence *evidence_gather(void)
 	ask_members(evidence);
 	evidence->can_read_keys = health_try_lock_keys();
 	evidence->view = primary_read_view();
+	if (!paxoskv_physical)
+		return evidence;
+	evidence->view.primary_id = replicator->read_term(&evidence->view.term);
+	for (NodeEvidence *node = evidence->nodes; node < evidence->nodes + evidence->n_nodes; node++)
+		node->wal = replicator->describe_member(node->id, node->vitals);
 	return evidence;
 }

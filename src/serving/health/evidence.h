@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "paxos/quorum.h"
+#include "serving/term/replicator.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
 
@@ -19,6 +20,9 @@ typedef struct NodeEvidence
 	uint32 relay_roles;
 	uint32 connections;
 	uint32 connection_limit;
+	struct state_details details;
+	const char *configuration; /* see shared/vitals.h; NULL if the node has told none */
+	WalMember wal;             /* in physical mode */
 } NodeEvidence;
 
 typedef struct Evidence
@@ -30,14 +34,14 @@ typedef struct Evidence
 	bool has_committed; /* that slot has been chosen */
 	bool can_read_keys;
 	struct quorums quorums;
-	TermView view;
-	int n_nodes; /* without those that are leaving */
+	TermView view; /* in physical mode, only the latest term and its primary */
+	int n_nodes;   /* without those that are leaving */
 	NodeEvidence nodes[PAXOS_MAX_MEMBERS];
 } Evidence;
 
 extern Evidence *evidence_gather(void);
-/* Returns what the node has last reported, without asking it. */
-extern uint32 evidence_last_vitals(uint32 node_id);
+/* Returns what the node has last reported, without asking it.  The result has no status. */
+extern NodeEvidence evidence_recall(uint32 node_id);
 /* Whether ALTER DATABASE has made sessions read-only, and no ordinary role overrides that.  False if the catalog is locked. */
 extern bool evidence_database_is_read_only(void);
 

@@ -1,5 +1,5 @@
 /*
- * functions.c - paxos_health(), the console's list of possible successors, and the sessions that a switchover would end.
+ * functions.c - paxos_health(), the lists of possible successors and of physical mode's members, and the sessions that a switchover would end.
  */
 #include "postgres.h"
 
@@ -7,18 +7,22 @@
 #include "funcapi.h"
 
 #include "pg_compat.h"
+#include "serving/health/evidence.h"
 #include "store/api/result.h"
 #include "store/client/errors.h"
 #include "serving/health/health.h"
 #include "serving/term/report.h"
 #include "serving/health/shards.h"
+#include "store/shared/settings.h"
 
 #define HEALTH_COLUMNS 5
 #define SUCCESSOR_COLUMNS 3
+#define PHYSICAL_COLUMNS 8
 #define PIN_COLUMNS 2
 
 PG_FUNCTION_INFO_V1(paxos_health);
 PG_FUNCTION_INFO_V1(paxoskv_read_successors);
+PG_FUNCTION_INFO_V1(paxoskv_read_stat_physical);
 PG_FUNCTION_INFO_V1(paxoskv_read_pins);
 
 static void put_problem(FunctionCallInfo fcinfo, HealthVerdict verdict, const HealthProblem *problem)
@@ -58,6 +62,24 @@ Datum paxos_health(PG_FUNCTION_ARGS)
 	PG_RETURN_NULL();
 }
 
+static void add_if_known(RowBuilder *row, bool is_known, uint64 value)
+{
+	if (is_known)
+		row_add_int64(row, value);
+	else
+		row_add_null(row);
+}
+
+static void add_replay_lag(RowBuilder *row, const MemberStatus *status)
+{
+	NodeEvidence node = evidence_recall(status->node_id);
+	NodeReport report = {.lag_ms = node.details.replay_lag_ms};
+	bool is_known = paxoskv_physical ? node.wal.state == MEMBER_STREAMING || node.wal.state == MEMBER_PRIMARY
+									 : status->connected && node_report_read(node.id, &report);
+
+	add_if_known(row, is_known, report.lag_ms);
+}
+
 Datum paxoskv_read_successors(PG_FUNCTION_ARGS)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
@@ -71,16 +93,48 @@ Datum paxoskv_read_successors(PG_FUNCTION_ARGS)
 	{
 		const char *obstacle = health_obstacle(status->nodes[i].node_id);
 		RowBuilder row = row_begin(SUCCESSOR_COLUMNS);
-		NodeReport report;
 
 		row_add_int32(&row, status->nodes[i].node_id);
-		if (status->nodes[i].connected && node_report_read(status->nodes[i].node_id, &report))
-			row_add_int64(&row, report.lag_ms);
-		else
-			row_add_null(&row);
+		add_replay_lag(&row, &status->nodes[i]);
 		row_add_text_or_null(&row, obstacle != NULL ? obstacle : "");
 		row_put(fcinfo, &row);
 	}
+	PG_RETURN_NULL();
+}
+
+static void put_member(FunctionCallInfo fcinfo, uint32 node_id)
+{
+	static const char *const states[] = {
+		[MEMBER_DOWN] = "down",           [MEMBER_PRIMARY] = "primary",
+		[MEMBER_STREAMING] = "streaming", [MEMBER_CATCHING_UP] = "catching_up",
+		[MEMBER_WAITING] = "waiting",     [MEMBER_CLONING] = "cloning",
+		[MEMBER_REWINDING] = "rewinding", [MEMBER_FOREIGN_DATA] = "foreign_data",
+		[MEMBER_LOST_WAL] = "lost_wal"};
+	NodeEvidence node = evidence_recall(node_id);
+	MemberState state = node.wal.state;
+	bool keeps_up = state == MEMBER_PRIMARY || (state == MEMBER_STREAMING && node.details.replay_lag_ms == 0);
+	RowBuilder row = row_begin(PHYSICAL_COLUMNS);
+
+	row_add_int32(&row, node_id);
+	row_add_text_or_null(&row, states[state]);
+	row_add_bool(&row, state != MEMBER_PRIMARY && health_obstacle(node_id) == NULL);
+	add_if_known(&row, keeps_up || (node.wal.has_position && state < MEMBER_CLONING),
+				 keeps_up ? 0 : node.wal.lag_bytes);
+	add_if_known(&row, node.wal.has_position, node.wal.retained_bytes);
+	row_add_int64_or_null(&row, state != MEMBER_DOWN ? node.details.wal_limit : 0);
+	row_add_bool(&row, state == MEMBER_PRIMARY && (node.vitals & VITAL_ARCHIVING_FAILS) != 0);
+	row_add_text_or_null(&row, state != MEMBER_DOWN ? node.details.replay_error : "");
+	row_put(fcinfo, &row);
+}
+
+Datum paxoskv_read_stat_physical(PG_FUNCTION_ARGS)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+
+	InitMaterializedSRF(fcinfo, 0);
+	client_status(status);
+	for (int i = 0; paxoskv_physical && i < status->n_nodes; i++)
+		put_member(fcinfo, status->nodes[i].node_id);
 	PG_RETURN_NULL();
 }
 

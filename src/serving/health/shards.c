@@ -7,6 +7,7 @@
 
 #include "serving/health/shards.h"
 #include "store/shards/submit.h"
+#include "store/shared/settings.h"
 
 #define INTENT_AGE_MS 60000
 
@@ -29,7 +30,7 @@ static bool has_old_intent(void)
 /* Returns NULL unless this cluster is a shard that may contact the others. */
 static const ShardState *check_own_shard(Health *health)
 {
-	const ShardState *state = health->is_current ? shard_state() : NULL;
+	const ShardState *state = health->is_current && !paxoskv_physical ? shard_state() : NULL;
 	ShardRow trouble;
 
 	if (state == NULL)

@@ -26,6 +26,29 @@ typedef enum Chore
 	CHORE_HEAL
 } Chore;
 
+/* What a member does in physical mode. */
+typedef enum MemberState
+{
+	MEMBER_DOWN,
+	MEMBER_PRIMARY,
+	MEMBER_STREAMING,
+	MEMBER_CATCHING_UP,
+	MEMBER_WAITING,   /* it does not stream, for none of the following reasons */
+	MEMBER_CLONING,   /* from here on, its WAL is no part of the primary's */
+	MEMBER_REWINDING, /* or about to; its server is down meanwhile */
+	MEMBER_FOREIGN_DATA,
+	MEMBER_LOST_WAL
+} MemberState;
+
+typedef struct WalMember
+{
+	MemberState state;
+	bool votes;            /* it is a WAL voter, and is to remain one */
+	bool has_position;     /* the next two are known */
+	uint64 lag_bytes;      /* by the last reports, which are up to half of paxoskv.primary_timeout apart */
+	uint64 retained_bytes; /* of WAL, since its last checkpoint */
+} WalMember;
+
 typedef struct Replicator
 {
 	/* ---- Backends call these in a transaction. */
@@ -58,6 +81,10 @@ typedef struct Replicator
 	void (*admit_peer)(Port *port, uint32 node_id, const char *request);
 	/* paxos_transfer_primary().  Returns the new term. */
 	uint64 (*transfer)(uint32 node_id);
+	/* Returns the primary of the latest term, or 0.  The TermView shows a term only when this node has joined it. */
+	uint32 (*read_term)(uint64 *term);
+	/* "vitals" are those that the member has last reported, or 0 if it does not answer. */
+	WalMember (*describe_member)(uint32 node_id, uint32 vitals);
 
 	/* ---- The term keeper calls these. */
 

@@ -133,14 +133,22 @@ static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedS
 	row_add_text_or_null(row, detail_of(status));
 }
 
+static bool keeps_up(void)
+{
+	VitalsBoard *board = &paxos_shared->state.vitals;
+
+	return (pg_atomic_read_u32(&board->physical) & (VITAL_STREAMS | VITAL_CATCHES_UP)) == VITAL_STREAMS &&
+		   pg_atomic_read_u64(&board->replay_lag_ms) == 0;
+}
+
 /* The primary's backends take their own transactions out of the queue, so its replay position stands still. */
 static uint64 replay_lag(void)
 {
 	EngineProgress progress = engines_progress();
 	AppliedState state;
 
-	/* A standby's tables show how far its WAL has carried the log. */
-	if (controller != NULL && RecoveryInProgress() && read_applied_state(&state))
+	/* A standby's tables show how far its WAL has carried the log.  They always trail a little, because apply commits asynchronously. */
+	if (controller != NULL && RecoveryInProgress() && !keeps_up() && read_applied_state(&state))
 		progress = (EngineProgress){.received_slot = pg_atomic_read_u64(&paxos_shared->chosen_slot),
 									.replayed_slot = state.applied_slot};
 	if (pg_atomic_read_u64(&primary_board->active_term) != 0 ||

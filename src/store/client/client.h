@@ -94,7 +94,10 @@ pg_noreturn extern void client_raise_cancelled_late(MemoryContext context);
  * Afterwards the caller reads the table with a fresh snapshot (GetLatestSnapshot()).
  */
 extern uint64 client_wait_for_read(ReadLevel level);
-/* Like a linearizable read, but needs no database, and returns false if that is refused or not done by the deadline. */
+/*
+ * Like a linearizable read, but needs no database, and returns false if that is refused or not done by the deadline.  On a standby in
+ * physical mode, it makes only the control state current, and not the tables.
+ */
 extern bool client_try_sync(uint64 deadline);
 /* Waits, for at most a second, until the applied slot covers all that this node has committed as the primary (M45).  Never fails. */
 extern void client_await_early_commits(void);

@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 
@@ -287,6 +288,9 @@ bool client_try_sync(uint64 deadline)
 	slot = request->slot;
 	request_release(0, PointerGetDatum(request));
 	RESUME_INTERRUPTS();
+	/* U24: a standby applies nothing, and its consensus worker folds each slot as soon as that is chosen. */
+	if (RecoveryInProgress())
+		return is_answered;
 	return is_answered && await_applied(&paxos_shared->applied_slot, slot, deadline, false);
 }
 

@@ -33,6 +33,7 @@ typedef struct Asker
 	uint64 answered;
 	uint64 log_asked; /* from which slot on it wants to know what this node's log has, 0: it doesn't */
 	uint64 vitals_asked;
+	bool wants_configuration; /* which is too large to be part of every message */
 } Asker;
 
 struct StateExchange
@@ -99,6 +100,7 @@ static void publish_members(ConsensusWorker *consensus)
 {
 	StateBoard *board = &paxos_shared->state;
 	uint32 vitals = own_vitals(consensus);
+	struct state_details details = own_details(consensus);
 
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	board->n_nodes = n_members(consensus);
@@ -116,6 +118,8 @@ static void publish_members(ConsensusWorker *consensus)
 		{
 			node->diverged = pg_atomic_read_u32(&board->diverged) != 0;
 			node->vitals = vitals;
+			node->details = details;
+			strlcpy(node->configuration, own_configuration(), sizeof(node->configuration));
 			board->log_end = consensus->status.end;
 			node->relay_roles = pg_atomic_read_u32(&board->vitals.relay_roles);
 			node->connections = pg_atomic_read_u32(&board->vitals.connections);
@@ -495,6 +499,10 @@ static void tell(ConsensusWorker *consensus, int i)
 	message.connection_limit = pg_atomic_read_u32(&board->vitals.connection_limit);
 	message.vitals_asked = pg_atomic_read_u64(&board->vitals.asked_ms);
 	message.vitals_answered = asker->vitals_asked;
+	message.details = own_details(consensus);
+	if (asker->wants_configuration)
+		strlcpy(message.configuration, own_configuration(), sizeof(message.configuration));
+	asker->wants_configuration = false;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	message.points = board->points;
 	message.lost = board->logs.lost;
@@ -564,6 +572,9 @@ void state_heard(ConsensusWorker *consensus, const struct state_message *message
 	board->nodes[i].relay_roles = message->relay_roles;
 	board->nodes[i].connections = message->connections;
 	board->nodes[i].connection_limit = message->connection_limit;
+	board->nodes[i].details = message->details;
+	if (message->configuration[0] != '\0')
+		strlcpy(board->nodes[i].configuration, message->configuration, STATE_CONFIGURATION_MAX);
 	/* A larger number answers a question from before this machine was restarted. */
 	if (message->vitals_answered <= pg_atomic_read_u64(&board->vitals.asked_ms))
 		board->nodes[i].vitals_answered = message->vitals_answered;
@@ -574,6 +585,7 @@ void state_heard(ConsensusWorker *consensus, const struct state_message *message
 	if (message->log_asked == 0 && message->vitals_asked == consensus->exchange->askers[i].vitals_asked)
 		return;
 	consensus->exchange->askers[i].vitals_asked = message->vitals_asked;
+	consensus->exchange->askers[i].wants_configuration = true;
 	tell(consensus, i);
 }
 
@@ -672,4 +684,5 @@ void state_start(ConsensusWorker *consensus)
 	consensus->exchange->recounted_ms = consensus->now_ms;
 	consensus->exchange->interval_part = (double) part / UINT32_MAX;
 	compare_logs_start(consensus);
+	own_configuration_read();
 }

@@ -545,6 +545,12 @@ extern bool optional_workers_are_missing(void);
 
 /* own_vitals.c: returns the bits of shared/vitals.h, and takes status_lock. */
 extern uint32 own_vitals(const ConsensusWorker *consensus);
+extern struct state_details own_details(const ConsensusWorker *consensus);
+
+/* own_configuration.c: the first reads the files, at the start and after a reload.  The others return what it has found. */
+extern void own_configuration_read(void);
+extern const char *own_configuration(void);
+extern int64 own_ssl_ends_at(void);
 
 /* ---- blocking_flush.c */
 

@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "storage/proc.h"
 
 #include "store/consensus/consensus.h"
@@ -70,7 +71,8 @@ static uint32 status_vitals(void)
 uint32 own_vitals(const ConsensusWorker *consensus)
 {
 	VitalsBoard *board = &paxos_shared->state.vitals;
-	uint32 vitals = VITAL_REPORTED | pg_atomic_read_u32(&board->measured) | status_vitals();
+	uint32 vitals = VITAL_REPORTED | VITAL_TELLS_CONFIGURATION | pg_atomic_read_u32(&board->measured) |
+					pg_atomic_read_u32(&board->physical) | status_vitals();
 	int replay = (int) pg_atomic_read_u32(&primary_board->workers[REPLAY_WORKER]);
 
 	if (primary_active_term() != 0 && pg_atomic_read_u32(&primary_board->is_draining) == 0)
@@ -87,15 +89,38 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		vitals |= VITAL_LOG_HANGS;
 	if (snapshots_keep_failing(consensus))
 		vitals |= VITAL_SNAPSHOTS_FAIL;
-	if (apply_lags(consensus) || slow_disk_lags(consensus))
+	/* U24: a standby does not apply the log. */
+	if ((!RecoveryInProgress() && apply_lags(consensus)) || slow_disk_lags(consensus))
 		vitals |= VITAL_APPLY_LAGS;
 	if (optional_workers_are_missing() ||
 		is_stuck(consensus, &board->measured_ms, paxoskv_election_timeout) ||
-		(primary_is_in_use() && is_stuck(consensus, &board->term_keeper_ms, paxoskv_primary_timeout)))
+		((primary_is_in_use() || paxoskv_physical) &&
+		 is_stuck(consensus, &board->term_keeper_ms, paxoskv_primary_timeout)))
 		vitals |= VITAL_WORKER_MISSING;
 	if (engines_progress().builds_index)
 		vitals |= VITAL_BUILDS_UNIQUE_INDEX;
 	if (replay != NO_PROC && GetPGProcByNumber(replay)->waitLock != NULL)
 		vitals |= VITAL_REPLAY_BLOCKED;
 	return vitals;
+}
+
+struct state_details own_details(const ConsensusWorker *consensus)
+{
+	VitalsBoard *board = &paxos_shared->state.vitals;
+	struct transport_security security = {0};
+	struct state_details details = {.ssl_ends_at = own_ssl_ends_at(),
+									.wal_limit = pg_atomic_read_u64(&board->wal_limit),
+									.replay_lag_ms = pg_atomic_read_u64(&board->replay_lag_ms)};
+
+	if (consensus->transport != NULL)
+		(void) transport_connection_security(consensus->transport, (uint32) paxoskv_node_id, &security);
+	details.certificate_ends_at = security.certificate_ends_at;
+	if (paxoskv_physical)
+	{
+		char *error = primary_read_replay_error();
+
+		strlcpy(details.replay_error, error, sizeof(details.replay_error));
+		pfree(error);
+	}
+	return details;
 }

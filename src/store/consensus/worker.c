@@ -45,8 +45,10 @@ static void attach(ConsensusWorker *consensus)
 
 static void reload_if_asked(ConsensusWorker *consensus)
 {
-	if (worker_reload_settings())
-		network_reload(consensus);
+	if (!worker_reload_settings())
+		return;
+	network_reload(consensus);
+	own_configuration_read();
 }
 
 /* ---------------------------------------------------------------- start */

@@ -53,11 +53,13 @@ typedef struct NodeState
 	uint32 table_support;    /* enum table_support */
 	bool stopped;            /* T6: its apply worker */
 	uint32 recoveries;       /* T6: how many its state has been through */
-	uint32 vitals;           /* these five are as in struct state_message */
+	uint32 vitals;           /* the rest are as in struct state_message */
 	uint32 relay_roles;
 	uint32 connections;
 	uint32 connection_limit;
 	uint64 vitals_answered;
+	struct state_details details;
+	char configuration[STATE_CONFIGURATION_MAX]; /* the last one that was not empty */
 } NodeState;
 
 /* What comparing the logs has shown.  All zero: nothing yet. */

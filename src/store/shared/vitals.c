@@ -58,7 +58,7 @@ static bool is_disk_low(const char *path)
 
 static bool is_data_disk_low(void)
 {
-	return is_disk_low(DatabasePath) || is_disk_low(XLOGDIR);
+	return is_disk_low(DatabasePath != NULL ? DatabasePath : "base") || is_disk_low(XLOGDIR);
 }
 
 /* Any role can raise this SQLSTATE, so it only prompts a measurement. */

@@ -32,8 +32,23 @@ typedef enum Vital
 	VITAL_READ_ONLY = 1 << 16,
 	VITAL_BUILDS_UNIQUE_INDEX = 1 << 17,
 	VITAL_STORAGE_FAILS = 1 << 18,
-	VITAL_SNAPSHOTS_FAIL = 1 << 19
+	VITAL_SNAPSHOTS_FAIL = 1 << 19,
+	VITAL_TELLS_CONFIGURATION = 1 << 20, /* set by all versions after 0.5.0 */
+	/* These occur only in physical mode. */
+	VITAL_STREAMS = 1 << 21,    /* it receives and replays the WAL of the current term */
+	VITAL_CATCHES_UP = 1 << 22, /* but has not reached the primary since it began to */
+	VITAL_CLONES = 1 << 23,
+	VITAL_ARCHIVING_FAILS = 1 << 24,
+	VITAL_LISTENS_LOCALLY = 1 << 25
 } Vital;
+
+/*
+ * A node describes its configuration as text, with an entry for pg_hba.conf and for each setting that should be the same on all nodes.
+ * An entry is a newline, the name, "=", a mark, and a hash of the value, which may be a secret.
+ */
+#define CONFIGURATION_IS_DEFAULT 'd'
+#define CONFIGURATION_IS_SET 's'
+#define CONFIGURATION_HASH_DIGITS 8
 
 /* All times are by clock_ms(). */
 typedef struct VitalsBoard
@@ -44,10 +59,16 @@ typedef struct VitalsBoard
 	pg_atomic_uint32 connections;      /* the connection slots in use, */
 	pg_atomic_uint32 connection_limit; /* how many ordinary roles may use, */
 	pg_atomic_uint64 measured_ms;      /* and when */
-	pg_atomic_uint64 term_keeper_ms;   /* the term keeper: when it last took a turn */
+	pg_atomic_uint64 term_keeper_ms;   /* the term keeper, or the WAL keeper: when it last took a turn */
+	pg_atomic_uint32 physical;         /* the WAL keeper: the Vitals of physical mode, */
+	pg_atomic_uint64 wal_limit;        /* and these two of struct state_details */
+	pg_atomic_uint64 replay_lag_ms;
 } VitalsBoard;
 
-/* The lease keeper calls this at every turn, because it runs on every member and, unlike the consensus worker, may wait for a disk. */
+/*
+ * The lease keeper calls this at every turn, because it runs on every member and, unlike the consensus worker, may wait for a disk.  On a
+ * standby in physical mode, the WAL keeper does.
+ */
 extern void vitals_measure(void);
 /* Called for each error that is logged, so that a full disk is known by the time that a client fails on it. */
 extern void vitals_note_error(const ErrorData *error);
