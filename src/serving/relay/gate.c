@@ -184,6 +184,13 @@ static bool has_current_roles(void)
 	return engines_progress().replayed_slot >= queued && !primary_cannot_replay();
 }
 
+static void wait_for_start(uint64 deadline)
+{
+	while (pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_STARTING && request_time_left(deadline) > 0)
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+}
+
 /*
  * Whether the node lacks entries of the log, and cannot apply them in time.  Without a majority, it cannot tell.  A node that refuses
  * calls for any other reason, such as its removal, may not even hear of new entries.
@@ -192,9 +199,7 @@ static bool stays_behind(uint64 deadline)
 {
 	Admission admission;
 
-	while (pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_STARTING && request_time_left(deadline) > 0)
-		term_wait_for_change();
-	ConditionVariableCancelSleep();
+	wait_for_start(deadline);
 	if (client_try_sync(deadline))
 		return false;
 	admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
@@ -209,6 +214,30 @@ static bool may_lack_relayed_group(void)
 	return paxoskv_relay && strchr(paxoskv_relay_roles, '+') != NULL &&
 		   !(is_primary_mode() && replicator->has_data()) &&
 		   !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR);
+}
+
+/* Whether the node has applied the log up to its own admission.  A replacement may have its predecessor's node ID, but not its store ID. */
+static bool has_finished_joining(void)
+{
+	const struct paxos_config *applied = &paxos_shared->members.table_config;
+	bool is_listed = false;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (uint32 i = 0; i < applied->n_members; i++)
+		is_listed |= paxos_id_equal(&applied->members[i].store_id, &paxos_shared->store_id);
+	LWLockRelease(paxos_shared->status_lock);
+	return is_listed || pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_REMOVED;
+}
+
+/*
+ * A node that has finished joining and still knows no term belongs to a cluster that replicated no schema when it last heard from it.  It
+ * catches up if it can, but otherwise goes by that, because its server may have an application that does not use paxoskv at all.
+ */
+static bool knows_relayed_groups(uint64 deadline)
+{
+	if (may_have_cluster())
+		wait_for_start(deadline);
+	return has_current_roles() || (has_finished_joining() && !is_primary_mode());
 }
 
 /* A superuser has to be able to set up a new cluster. */
@@ -375,7 +404,7 @@ void gate_check_role(void)
 	const char *role = MyProcPort->user_name;
 	uint64 deadline = catch_up_deadline();
 
-	if (may_lack_relayed_group() && !has_current_roles())
+	if (may_lack_relayed_group() && !knows_relayed_groups(deadline))
 		gate_refuse("It has not caught up with its cluster, and does not know whether the role is relayed.");
 	if (GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID || primary_active_term() != 0 ||
 		!is_primary_mode() || !replicator->role_is_shared(role))

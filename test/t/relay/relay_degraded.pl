@@ -54,6 +54,14 @@ subtest 'a node that has not even applied the change of a role' => sub {
 	kill 'CONT', $worker;
 };
 
+subtest 'a server that has yet to join' => sub {
+	$cluster->new_server(4);
+	$cluster->query(4, 'CREATE ROLE handmade LOGIN');
+	like($cluster->login(4, 'user=handmade host=' . $cluster->node(4)->host),
+		qr/does not know whether the role is relayed/, 'refuses a role that may belong to a relayed group');
+	$cluster->forget_node(4);
+};
+
 subtest 'a member whose extension was dropped' => sub {
 	my $node = $cluster->node(2);
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''");
