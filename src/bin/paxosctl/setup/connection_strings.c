@@ -40,18 +40,20 @@ static const char *hosts_as_parameters(const char *hosts)
 	return keep_format("host=%s&port=%s", names, ports);
 }
 
-/* The arguments are percent-encoded.  "login" is USER[:PASSWORD], and "login_parameters" has the same as parameters. */
+/* The arguments are percent-encoded.  "login" is USER[:PASSWORD], and "credentials" is USER[&password=PASSWORD]. */
 static void print_other_forms(const char *hosts, const char *database, const char *login,
-							  const char *login_parameters, bool has_ssl)
+							  const char *credentials, bool has_ssl)
 {
 	const char *ssl = has_ssl ? "&sslmode=require" : "";
+	const char *parameters =
+		keep_format("%s&connect_timeout=" TIMEOUT_SECONDS "%s", hosts_as_parameters(hosts), ssl);
 
-	/* Rails rejects a user before an empty host, and Django would prefer any host there to the list. */
-	fprintf(stderr,
-			"  SQLAlchemy, Django, Rails: postgresql:///%s?%s&%s&connect_timeout=" TIMEOUT_SECONDS "%s\n",
-			database, hosts_as_parameters(hosts), login_parameters, ssl);
-	fprintf(stderr, "  JDBC: jdbc:postgresql://%s/%s?%s&connectTimeout=" TIMEOUT_SECONDS "%s\n", hosts,
-			database, login_parameters, ssl);
+	fprintf(stderr, "Other drivers need it in these forms:\n");
+	fprintf(stderr, "  SQLAlchemy, Django: postgresql://%s@/%s?%s\n", login, database, parameters);
+	/* If the URL has "//", Rails rejects a user before an empty host, and version 6.1 ignores the parameter "host". */
+	fprintf(stderr, "  Rails: postgresql:%s?username=%s&%s\n", database, credentials, parameters);
+	fprintf(stderr, "  JDBC: jdbc:postgresql://%s/%s?user=%s&connectTimeout=" TIMEOUT_SECONDS "%s\n", hosts,
+			database, credentials, ssl);
 	/* asyncpg would send connect_timeout to the server, as a setting. */
 	fprintf(stderr, "  asyncpg: postgresql://%s@%s/%s%s\n", login, hosts, database,
 			has_ssl ? "?sslmode=require" : "");
@@ -78,9 +80,6 @@ void print_connection_settings(const char *hosts, const char *database, const ch
 	printf("postgresql://%s@%s/%s?connect_timeout=" TIMEOUT_SECONDS "%s\n", login, hosts, path,
 		   has_ssl ? "&sslmode=require" : "");
 	fflush(stdout);
-	fprintf(stderr, "Other drivers need it in these forms:\n");
-	print_other_forms(hosts, path, login,
-					  secret != NULL ? keep_format("user=%s&password=%s", user, secret)
-									 : keep_format("user=%s", user),
+	print_other_forms(hosts, path, login, secret != NULL ? keep_format("%s&password=%s", user, secret) : user,
 					  has_ssl);
 }
