@@ -262,3 +262,9 @@ BEGIN
 	END IF;
 END
 $$;
+
+-- ---------------------------------------------------------------- constraints
+
+-- Some applications' migrations rename every unique constraint in the database.  This comes last, because its lock blocks apply.
+ALTER TABLE paxoskv.requests DROP CONSTRAINT requests_slot_key;
+CREATE UNIQUE INDEX requests_slot_key ON paxoskv.requests (slot);

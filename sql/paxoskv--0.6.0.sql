@@ -118,7 +118,7 @@ COMMENT ON COLUMN paxoskv.log_place.system_identifier IS 'system identifier of t
 CREATE TABLE paxoskv.requests (
 	request_id text COLLATE "C" PRIMARY KEY,
 	kind smallint NOT NULL,
-	slot bigint NOT NULL UNIQUE,
+	slot bigint NOT NULL,
 	digest bytea NOT NULL,
 	succeeded boolean NOT NULL,
 	rows_removed bigint NOT NULL,
@@ -129,6 +129,9 @@ CREATE TABLE paxoskv.requests (
 	vacuum_truncate = off,
 	autovacuum_vacuum_scale_factor = 0.05
 );
+
+-- This is not a constraint, because some applications' migrations rename every unique constraint in the database.
+CREATE UNIQUE INDEX requests_slot_key ON paxoskv.requests (slot);
 
 CREATE TABLE paxoskv.void_numbers (
 	session bigint NOT NULL,

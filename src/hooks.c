@@ -459,6 +459,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	if (doomed_reason != NULL)
 		doomed_check_statement(statement->utilityStmt);
 	session_before_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
+	call.utility.statement = statement = protect_omit_from_dump(statement, text);
 	foreach_hook (engine, before_utility)
 		engine->before_utility(&call.utility);
 	protect_check_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);

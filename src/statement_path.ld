@@ -23,6 +23,7 @@ SECTIONS
 		*(.text.protect_needs_row_security* .text.protect_replication_change* .text.protect_*_waiver* .text.is_closed_by_removal*)
 		*(.text.restore_is_pending* .text.read_set_note_* .text.local_effects_note_* .text.admin_functions_check_caller*)
 		*(.text.admin_functions_omit_from_grant* .text.copy_definitions_by_query* .text.grant_name_all_overloads*)
+		*(.text.protect_omit_from_dump* .text.dumped_source*)
 		*(.text.commit_is_* .text.session_check_statement* .text.session_*_utility* .text.session_note_*)
 		*(.text.session_mark_function* .text.session_mark_target* .text.note_clients_statement* .text.process_ids_note_function*)
 		*(.text.term_check_session* .text.bind_session* .text.term_begin_write* .text.term_end_write* .text.primary_active_term*)

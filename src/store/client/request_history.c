@@ -202,8 +202,8 @@ bool client_look_up_request(const char *request_id, uint32 length, struct rememb
 List *client_requests_after(uint64 after, int max_count, bool *have_expired)
 {
 	Lookup lookup = look_up("state", NULL, 0);
-	Relation index = index_open(store_relation_id("requests_slot_key"), AccessShareLock);
 	List *requests = NIL;
+	Relation index;
 	ScanKeyData key;
 
 	*have_expired =
@@ -211,6 +211,7 @@ List *client_requests_after(uint64 after, int max_count, bool *have_expired)
 	end_lookup(&lookup);
 	ScanKeyInit(&key, REQUEST_SLOT, BTGreaterStrategyNumber, F_INT8GT, Int64GetDatum((int64) after));
 	lookup.table = store_open_table("requests");
+	index = index_open(store_relation_id("requests_slot_key"), AccessShareLock);
 	lookup.scan = systable_beginscan_ordered(lookup.table, index, GetActiveSnapshot(), 1, &key);
 	while (list_length(requests) < max_count &&
 		   HeapTupleIsValid(lookup.tuple = systable_getnext_ordered(lookup.scan, ForwardScanDirection)))

@@ -6,6 +6,7 @@
  *	 object_access.c		DDL, checked while it runs
  *	 publications.c			publications and subscriptions, checked after their command has run
  *	 key_privileges.c		roles that have privileges on keys, and pg_dump of the keys
+ *	 dumps.c				pg_dump by a role that cannot read the keys
  *
  * These checks are called from hooks, not triggers: they bind superusers, cover DDL and locks, and cannot be disabled.
  *
@@ -103,6 +104,11 @@ extern void protect_check_role_name(const char *role, const char *action);
 extern bool protect_hides_statistics(Oid table, AttrNumber column);
 /* Whether row_security is off, but must be on for this command of pg_dump or pg_restore, which reads paxoskv.kv. */
 extern bool protect_needs_row_security(const Node *command);
+
+/* ---- dumps.c */
+
+/* Returns the statement, or one without effect if pg_dump is about to read a table of paxoskv that its role cannot. */
+extern PlannedStmt *protect_omit_from_dump(PlannedStmt *statement, const char *text);
 
 /* ---- publications.c */
 

@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 
 #include "store/catalog/store_tables.h"
+#include "store/catalog/system_catalogs.h"
 #include "store/client/client.h"
 #include "store/engine/applied_tables.h"
 #include "store/engine/engine.h"
@@ -133,10 +134,31 @@ bool protect_drops_extension(const Node *command)
 	return IsA(command, DropStmt) && names_extension((const DropStmt *) command);
 }
 
+/* The object access hook would refuse this too, but could only name one of the extension's tables. */
+static void check_drop_schemas(const List *schemas)
+{
+	Oid extension = get_extension_oid(PAXOSKV_EXTENSION, true);
+	ListCell *cell;
+
+	if (!OidIsValid(extension) || !client_in_store_database())
+		return;
+	foreach (cell, schemas)
+		if (get_namespace_oid(strVal(lfirst(cell)), true) == extension_schema(extension))
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					 errmsg("cannot drop schema \"%s\" because it contains extension \"%s\"",
+							strVal(lfirst(cell)), PAXOSKV_EXTENSION),
+					 errdetail("That would also drop the tables in which paxoskv stores replicated data."),
+					 errhint("Drop the other objects in the schema instead. DROP OWNED BY drops all that "
+							 "a role owns in this database.")));
+}
+
 static void check_drop(const DropStmt *drop)
 {
 	ListCell *cell;
 
+	if (drop->removeType == OBJECT_SCHEMA && drop->behavior == DROP_CASCADE)
+		check_drop_schemas(drop->objects);
 	if (names_extension(drop) && client_in_store_database() && is_member() &&
 		OidIsValid(get_extension_oid(PAXOSKV_EXTENSION, true)))
 		refuse_while_member("drop", "extension", PAXOSKV_EXTENSION);
