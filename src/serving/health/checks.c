@@ -105,12 +105,18 @@ static bool streams(const NodeEvidence *node)
 	return node->wal.state == MEMBER_STREAMING || node->wal.state == MEMBER_CATCHING_UP;
 }
 
-/* In physical mode, a commit needs the WAL of its voters.  Nobody streams while there is no primary, which has a check of its own. */
+/* In physical mode nobody streams during a failover, which is no fault of the standbys. */
+static bool is_failing_over(const Evidence *evidence)
+{
+	return paxoskv_physical && find_node(evidence, evidence->view.primary_id) == NULL;
+}
+
+/* In physical mode, a commit needs the WAL of its voters. */
 static bool stores_writes(const Evidence *evidence, const NodeEvidence *node)
 {
 	if (!node->answers || (node->vitals & CANNOT_VOTE) != 0)
 		return false;
-	return !paxoskv_physical || evidence->view.primary_id == 0 || node->id == evidence->view.primary_id ||
+	return !paxoskv_physical || is_failing_over(evidence) || node->id == evidence->view.primary_id ||
 		   streams(node);
 }
 
@@ -359,13 +365,17 @@ static void check_database(Checker *checker)
 
 static const char *physical_obstacle(const NodeEvidence *node)
 {
+	uint64 term;
+	bool awaits_election = node->wal.state == MEMBER_WAITING &&
+						   evidence_recall(replicator->read_term(&term)).wal.state != MEMBER_PRIMARY;
+
 	if (!node->wal.votes)
 		return "It is not a voting member, or is about to lose its vote.";
 	if (node->wal.state == MEMBER_DOWN)
 		return "It is not reachable.";
 	if (node->wal.state == MEMBER_CATCHING_UP)
 		return "It has not caught up with the primary.";
-	if (node->wal.state != MEMBER_STREAMING && node->wal.state != MEMBER_PRIMARY)
+	if (node->wal.state != MEMBER_STREAMING && node->wal.state != MEMBER_PRIMARY && !awaits_election)
 		return "It does not stream from a primary.";
 	if ((node->vitals & VITAL_STORAGE_FAILS) != 0)
 		return "Its storage is failing.";
@@ -402,7 +412,7 @@ static void check_successor(Checker *checker)
 		if (evidence->nodes[i].id != evidence->view.primary_id && evidence->nodes[i].answers &&
 			health_obstacle(evidence->nodes[i].id) == NULL)
 			return;
-	if (evidence->quorums.voters > 1 && (!paxoskv_physical || evidence->view.primary_id != 0))
+	if (evidence->quorums.voters > 1 && !is_failing_over(evidence))
 		report(checker, DEGRADED, "No other node could take over as the primary.",
 			   "Fix the problems of the secondaries, and keep the primary running until then.");
 }
@@ -584,12 +594,12 @@ static void check_standby(Checker *checker)
 	const char *error = state == MEMBER_WAITING ? node->details.replay_error : "";
 
 	if (node->id == checker->evidence->view.primary_id || state == MEMBER_PRIMARY ||
-		(state == MEMBER_WAITING && checker->evidence->view.primary_id == 0))
+		(state == MEMBER_WAITING && is_failing_over(checker->evidence)))
 		return;
 	if (state != MEMBER_STREAMING)
 		report(checker, DEGRADED,
 			   psprintf("Node %u %s.%s%s", node->id, standby_checks[state].problem,
-						error[0] != '\0' ? " " : "", error),
+						error[0] != '\0' ? " It reports: " : "", error),
 			   standby_checks[state].remedy);
 	else if (node->details.replay_lag_ms >= REPLAY_LAG_MS)
 		report(checker, DEGRADED,

@@ -132,7 +132,23 @@ comes_to_report($cluster, 2, 'degraded 1 archiving', 'it fails again');
 # ---------------------------------------------------------------- a failover
 
 $cluster->node(1)->append_conf('postgresql.conf', "paxoskv.suspend_at = 'rejoin_phase_2'\n");
-my $primary = $cluster->diverge('INSERT INTO t VALUES (2)');
+$cluster->settle;
+$cluster->hold_wal(1);
+my $writer = $cluster->client(1);
+$writer->send('INSERT INTO t VALUES (2)');
+$cluster->wait_for_commits(1, 1);
+$cluster->kill(1);
+my $during = '';
+$cluster->wait_for(
+	'the failover',
+	sub {
+		my $rows = $cluster->try(2, 'SELECT * FROM paxos_health()')->{out};
+		$during .= "$rows\n" if $rows =~ /is not serving. It does not answer|has no primary/;
+		return $rows =~ /^degraded/;
+	});
+like($during, qr/^unavailable/, 'a failover is an outage');
+unlike($during, qr/can store writes|take over|does not stream/, '... for which the standbys are not blamed');
+my $primary = $cluster->primary;
 my $witness = 5 - $primary;
 comes_to_report($cluster, $witness, 'degraded 1 node Node 1 does not answer.*paxosctl join --force', 'a former primary that is down');
 shows($witness, 1, 'state, archiving_fails', 'down|f');
