@@ -40,11 +40,14 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: 'Cluster {{ $labels.cluster_name }} has no primary, so writes to its replicated schemas are rejected'
+          summary: 'Cluster {{ $labels.cluster_name }} has no primary, so writes to its tables are rejected'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#no-primary
 
       - alert: PaxoskvNoSuccessor
-        expr: paxoskv_schemas_no_successor == 1 and time() - paxoskv_node_read_timestamp_seconds < 60
+        expr: |
+          (paxoskv_schemas_no_successor == 1
+            or max without (peer_id) (paxoskv_standby_successor and paxoskv_standby_voter == 1) == 0)
+          and time() - paxoskv_node_read_timestamp_seconds < 60
         for: 1m
         labels: {severity: page}
         annotations:
@@ -200,8 +203,12 @@ groups:
           summary: 'Node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is lagging by {{ $value }} slots'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#apply-is-lagging-or-has-stopped
 
+      # A standby in physical mode also has a replay_error while it clones the primary.
       - alert: PaxoskvReplayStopped
-        expr: paxoskv_schemas_replay_error == 1
+        expr: |
+          paxoskv_schemas_replay_error == 1
+          unless on (cluster_name, node_id)
+            label_replace(paxoskv_standby_state_active{state="cloning"} == 1, "node_id", "$1", "peer_id", "(.*)")
         for: 2m
         labels: {severity: ticket}
         annotations:

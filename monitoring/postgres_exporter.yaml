@@ -146,7 +146,7 @@ paxoskv_certificate:
     - peer_id: {usage: LABEL, description: "Owner of the certificate"}
     - end_timestamp_seconds: {usage: GAUGE, description: "Expiry time of the certificate"}
 
-# This has no row until a schema is replicated.
+# This has a row in physical mode, and otherwise once a schema is replicated.
 paxoskv_schemas:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
@@ -162,6 +162,50 @@ paxoskv_schemas:
     - replay_lag_slots: {usage: GAUGE, description: "Slots by which the replicated schemas trail apply"}
     - replay_error: {usage: GAUGE, description: "1 if replay has stopped or is retrying after an error"}
     - no_successor: {usage: GAUGE, description: "1 on the primary while no other node could take over"}
+
+# These three have rows only in physical mode, and the first two only on the primary.
+paxoskv_standby:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+      s.node_id::text AS peer_id, n.voter::int AS voter, s.is_successor::int AS successor, coalesce(s.lag_bytes, 'NaN'::float8) AS lag_bytes,
+      coalesce(s.retained_bytes, 'NaN'::float8) AS retained_bytes, coalesce(s.cloned_bytes, 0) AS cloned_bytes
+    FROM paxoskv.stat_physical AS s JOIN paxoskv.nodes AS n USING (node_id)
+    WHERE NOT n.self AND NOT pg_is_in_recovery()
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "Reporting node, which is the primary"}
+    - peer_id: {usage: LABEL, description: "Standby being reported on"}
+    - voter: {usage: GAUGE, description: "1 if it votes"}
+    - successor: {usage: GAUGE, description: "1 if it could take over"}
+    - lag_bytes: {usage: GAUGE, description: "WAL that it has not replayed, or NaN"}
+    - retained_bytes: {usage: GAUGE, description: "WAL since its last checkpoint, which is retained for it, or NaN"}
+    - cloned_bytes: {usage: GAUGE, description: "Progress of its clone"}
+
+paxoskv_standby_state:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+      s.node_id::text AS peer_id, v.state, (v.state = s.state)::int AS active
+    FROM paxoskv.stat_physical AS s,
+      unnest('{streaming, catching_up, waiting, cloning, rewinding, foreign_data, lost_wal, down}'::text[]) AS v (state)
+    WHERE s.state <> 'primary' AND NOT pg_is_in_recovery()
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "Reporting node, which is the primary"}
+    - peer_id: {usage: LABEL, description: "Standby being reported on"}
+    - state: {usage: LABEL, description: "State, as in paxoskv.stat_physical"}
+    - active: {usage: GAUGE, description: "1 for the standby's current state"}
+
+paxoskv_wal:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+      coalesce(retention_limit_bytes, 'NaN'::float8) AS retention_limit_bytes, archiving_fails::int AS archiving_fails
+    FROM paxoskv.stat_physical
+    WHERE node_id = current_setting('paxoskv.node_id')::int
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "paxoskv.node_id"}
+    - retention_limit_bytes: {usage: GAUGE, description: "How much WAL this node would retain for the others"}
+    - archiving_fails: {usage: GAUGE, description: "1 on a primary that fails to archive its WAL"}
 
 paxoskv_transfer:
   query: |
@@ -269,3 +313,16 @@ paxoskv_move:
     - shard_name: {usage: LABEL, description: "Name of this node's shard"}
     - state: {usage: LABEL, description: "copying, purging or canceling"}
     - active: {usage: GAUGE, description: "1 while a move to this shard is in that state"}
+
+# This replaces a query of the exporter itself, which in version 0.11 fails on a standby that has a slot, as all do in physical mode.
+pg_replication_slots:
+  master: true
+  query: |
+    SELECT slot_name, database, active,
+      pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn)
+    FROM pg_replication_slots
+  metrics:
+    - slot_name: {usage: LABEL, description: "Name of the replication slot"}
+    - database: {usage: LABEL, description: "Name of the database"}
+    - active: {usage: GAUGE, description: "Flag indicating if the slot is active"}
+    - pg_wal_lsn_diff: {usage: GAUGE, description: "Replication lag in bytes"}

@@ -128,6 +128,38 @@ jobs:
             coalesce(starts_with(detail, 'No other node could take over'), false)::int AS no_successor
           FROM paxoskv.stat_node
           WHERE term IS NOT NULL
+      - name: paxoskv_standby
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id, peer_id]
+        values: [voter, successor, lag_bytes, retained_bytes, cloned_bytes]
+        allow_zero_rows: true
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+            s.node_id::text AS peer_id, n.voter::int AS voter, s.is_successor::int AS successor, coalesce(s.lag_bytes, 'NaN'::float8) AS lag_bytes,
+            coalesce(s.retained_bytes, 'NaN'::float8) AS retained_bytes, coalesce(s.cloned_bytes, 0) AS cloned_bytes
+          FROM paxoskv.stat_physical AS s JOIN paxoskv.nodes AS n USING (node_id)
+          WHERE NOT n.self AND NOT pg_is_in_recovery()
+      - name: paxoskv_standby_state
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id, peer_id, state]
+        values: [active]
+        allow_zero_rows: true
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+            s.node_id::text AS peer_id, v.state, (v.state = s.state)::int AS active
+          FROM paxoskv.stat_physical AS s,
+            unnest('{streaming, catching_up, waiting, cloning, rewinding, foreign_data, lost_wal, down}'::text[]) AS v (state)
+          WHERE s.state <> 'primary' AND NOT pg_is_in_recovery()
+      - name: paxoskv_wal
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id]
+        values: [retention_limit_bytes, archiving_fails]
+        allow_zero_rows: true
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+            coalesce(retention_limit_bytes, 'NaN'::float8) AS retention_limit_bytes, archiving_fails::int AS archiving_fails
+          FROM paxoskv.stat_physical
+          WHERE node_id = current_setting('paxoskv.node_id')::int
       - name: paxoskv_transfer
         help: "see postgres_exporter.yaml"
         labels: [cluster_name, node_id, direction]

@@ -221,3 +221,28 @@ one_node_unavailable:
     - {series: 'paxoskv_health_active{cluster_name="a", node_id="1", verdict="healthy"}', values: '0x9'}
     - {series: 'paxoskv_health_active{cluster_name="a", node_id="1", verdict="unavailable"}', values: '1x9'}
     - {series: 'paxoskv_health_active{cluster_name="a", node_id="2", verdict="unavailable"}', values: '0x9'}
+
+# In physical mode, neither the other voter nor a replica could take over.
+no_standby_can_take_over:
+  fires: [PaxoskvNoSuccessor]
+  stays: [PaxoskvNoSuccessor]
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x9'}
+    - {series: 'paxoskv_standby_voter{cluster_name="a", node_id="1", peer_id="2"}', values: '1x9'}
+    - {series: 'paxoskv_standby_successor{cluster_name="a", node_id="1", peer_id="2"}', values: '0x9'}
+    - {series: 'paxoskv_standby_voter{cluster_name="a", node_id="1", peer_id="3"}', values: '0x9'}
+    - {series: 'paxoskv_standby_successor{cluster_name="a", node_id="1", peer_id="3"}', values: '0x9'}
+
+# Node 3 clones the primary for a long time, and node 2 could take over.
+standby_clones:
+  fires: []
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x9'}
+    - {series: 'paxoskv_standby_voter{cluster_name="a", node_id="1", peer_id="2"}', values: '1x9'}
+    - {series: 'paxoskv_standby_successor{cluster_name="a", node_id="1", peer_id="2"}', values: '1x9'}
+    - {series: 'paxoskv_standby_voter{cluster_name="a", node_id="1", peer_id="3"}', values: '1x9'}
+    - {series: 'paxoskv_standby_successor{cluster_name="a", node_id="1", peer_id="3"}', values: '0x9'}
+    - {series: 'paxoskv_standby_state_active{cluster_name="a", node_id="1", peer_id="3", state="cloning"}', values: '1x9'}
+    - {series: 'paxoskv_schemas_replay_error{cluster_name="a", node_id="3"}', values: '1x9'}

@@ -2,7 +2,8 @@
 """Asks a Prometheus that scrapes a cluster under load whether exporters and dashboard show what is there.
 
 live.py URL exporters     postgres_exporter and sql_exporter give the same metrics, including those that the manual names
-live.py URL dashboard     each query of the dashboard returns numbers
+live.py URL dashboard     each query of the dashboard returns numbers, except those of physical mode
+live.py URL physical      so do those, and both exporters give the same metrics in that mode
 live.py URL draw FILE     draws the dashboard's curves of the last ten minutes (needs matplotlib)
 live.py URL value QUERY   prints the value of a query
 live.py URL quiet MINUTES RESTARTS     no alert has fired in that time, under a load
@@ -20,6 +21,7 @@ import urllib.request
 TOP = pathlib.Path(__file__).parents[2]
 # Labels that say how Prometheus came by a series; the test has sql_exporter's under another cluster's name.
 HOW_IT_CAME = ("job", "instance", "server", "cluster_name")
+PHYSICAL = re.compile(r"paxoskv_(standby|wal)_")
 
 
 def ask(url: str, path: str, **arguments: object) -> list:
@@ -44,18 +46,24 @@ def series_of(url: str, job: str) -> set[tuple]:
     return {tuple(sorted(one.items() - {name: one.get(name) for name in HOW_IT_CAME}.items())) for one in found}
 
 
-def check_exporters(url: str) -> bool:
+def exporters_agree(url: str) -> bool:
     one, other = series_of(url, "paxoskv"), series_of(url, "sql")
     different = sorted(dict(series)["__name__"] for series in one ^ other)
-    good = said(len(one) > 100 and one == other, f"postgres_exporter and sql_exporter give the same {len(one)} series", str(different))
+    return said(len(one) > 100 and one == other, f"postgres_exporter and sql_exporter give the same {len(one)} series", str(different))
+
+
+def check_exporters(url: str, physical: bool) -> bool:
+    """Each cluster has only the metrics of its own mode."""
+    good = exporters_agree(url)
     names = ask(url, "label/__name__/values", **{"match[]": '{__name__=~"paxoskv_.+", job="paxoskv"}'})
     metrics = {re.sub("_(bucket|sum|count)$", "", name) for name in names}
     manual = (TOP / "docs/operating/monitoring.md").read_text()
-    named = set(re.findall(r"^\| `(paxoskv_\w+)", manual, re.MULTILINE))
+    named = {name for name in re.findall(r"^\| `(paxoskv_\w+)", manual, re.MULTILINE) if bool(PHYSICAL.match(name)) == physical}
     good &= said(bool(named) and named <= metrics, "the manual's metrics exist", ", ".join(sorted(named - metrics)))
     known = metrics | {"paxoskv_certificate_end_timestamp_seconds"}
     used = (TOP / "monitoring/paxoskv.rules.yml").read_text() + (TOP / "monitoring/grafana-dashboard.json").read_text()
     unknown = {name for name in re.findall(r"\bpaxoskv_[a-z_]+", used) if re.sub("_(bucket|sum|count)$", "", name) not in known}
+    unknown = {name for name in unknown if bool(PHYSICAL.match(name)) == physical}
     return good & said(not unknown, "alerts and dashboard use metrics that there are", ", ".join(sorted(unknown)))
 
 
@@ -76,10 +84,10 @@ def dashboard() -> list[dict]:
     return json.loads((TOP / "monitoring/grafana-dashboard.json").read_text())["panels"]
 
 
-def check_dashboard(url: str) -> bool:
+def check_dashboard(url: str, physical: bool) -> bool:
     good = True
     for panel in dashboard():
-        if panel["type"] == "row":
+        if panel["type"] == "row" or bool(PHYSICAL.search(panel["targets"][0]["expr"])) != physical:
             continue
         empty = [target["expr"] for target in panel["targets"] if not curves(url, target, 30)]
         good &= said(not empty, f"panel \"{panel['title']}\" has curves", "; ".join(empty))
@@ -139,9 +147,11 @@ def check_quiet(url: str, minutes: str, restarts: str) -> bool:
 def main() -> None:
     url, what = sys.argv[1:3]
     if what == "exporters":
-        sys.exit(not check_exporters(url))
+        sys.exit(not check_exporters(url, False))
     if what == "dashboard":
-        sys.exit(not check_dashboard(url))
+        sys.exit(not check_dashboard(url, False))
+    if what == "physical":
+        sys.exit(not check_exporters(url, True) & check_dashboard(url, True))
     if what == "quiet":
         sys.exit(not check_quiet(url, *sys.argv[3:5]))
     if what == "draw":

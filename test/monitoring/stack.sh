@@ -38,7 +38,7 @@ start_archiver()
 # start_exporter NUMBER SOCKETS PORT
 start_exporter()
 {
-	stack_run "postgres_exporter.$1" env DATA_SOURCE_NAME="user=monitor host=$2 port=$3 dbname=postgres sslmode=disable" \
+	stack_run "postgres_exporter.$1" env DATA_SOURCE_NAME="user=monitor host=$2 port=$3 dbname=postgres sslmode=disable options=--paxoskv.relay=off" \
 		prometheus-postgres-exporter --web.listen-address="127.0.0.1:$((port + 10 + $1))" \
 		--extend.query-path="$top/monitoring/postgres_exporter.yaml"
 }
@@ -48,7 +48,8 @@ start_exporters()
 	local id sockets=$1
 	node_query 1 "SELECT 1" >/dev/null
 	for id in 1 2 3; do
-		node_query "$id" 'CREATE ROLE monitor LOGIN IN ROLE paxoskv_monitor' || return 1
+		[ "$(node_query "$id" 'SELECT pg_is_in_recovery()')" = t ] ||
+			node_query "$id" 'CREATE ROLE monitor LOGIN IN ROLE paxoskv_monitor' || return 1
 		start_exporter "$id" "$sockets" $((port + id))
 	done
 	sed "s|interval: .*|interval: ${interval}s|; s|host=/var/run/postgresql|host=$sockets\&port=$((port + 1))|" \
@@ -100,7 +101,6 @@ second() { PAXOSKV_CLUSTER=$stack/second "$@"; }
 # Makes the cluster shard "a", and adds a single node as shard "b", which has partition "far".  The same Prometheus scrapes both.
 stack_add_shard()
 {
-	local second_base
 	second "$top/tools/cluster" up 1 --port $((port + 40)) -c paxoskv.cluster_name=second -c paxoskv.shard_conninfo=user=postgres \
 		>>"$stack/cluster.log" || return 1
 	second_base=$(second "$top/tools/cluster" directory)

@@ -26,6 +26,7 @@
 /* Who the session is, and which of the extension's functions it may call. */
 #define SESSION_QUERY                                                                                        \
 	"SELECT json_build_object('node_id', current_setting('paxoskv.node_id', true)::int,"                     \
+	" 'physical', current_setting('paxoskv.physical', true)::boolean,"                                       \
 	" 'user', current_user, 'database', current_database(), 'version', e.extversion,"                        \
 	" 'schema', e.extnamespace::regnamespace::text, 'cluster_name', "                                        \
 	"current_setting('paxoskv.cluster_name', true),"                                                         \
@@ -34,39 +35,49 @@
 	"'e'"                                                                                                    \
 	"  AND has_function_privilege(p.oid, 'EXECUTE'))) FROM pg_extension AS e WHERE e.extname = 'paxoskv'"
 
+/* Each of these includes the one before it. */
+enum mode
+{
+	ANY_MODE,
+	WITH_PRIMARY,
+	PHYSICAL_MODE
+};
+
 /* Each query returns one JSON value.  The periods keep an open page below 1% of a core. */
 static const struct sample
 {
 	const char *name;
 	int period_ms;
 	const char *sql; /* "@" is the extension's schema */
-	bool needs_primary_mode;
+	enum mode mode;  /* in which it is needed */
 } samples[] = {
-	{"session", 30000, SESSION_QUERY, false},
-	{"status", 500, "SELECT to_json(s) FROM @paxos_status() AS s", false},
-	{"ping", 500, "SELECT '{}'", false}, /* instead of the status, if the role may not read that */
+	{"session", 30000, SESSION_QUERY, ANY_MODE},
+	{"status", 500, "SELECT to_json(s) FROM @paxos_status() AS s", ANY_MODE},
+	{"ping", 500, "SELECT '{}'", ANY_MODE}, /* instead of the status, if the role may not read that */
 	{"members", 1000,
 	 "SELECT json_build_object('nodes', (" ROWS_OF("paxoskv.nodes") "), 'changes', (" ROWS_OF(
 		 "paxoskv.changes") "), 'transfers', (" ROWS_OF("paxoskv.snapshot_progress") "))",
-	 false},
+	 ANY_MODE},
 	{"calls", 2000,
 	 "SELECT json_build_object('clock', extract(epoch FROM now()), 'rows', (" ROWS_OF(
 		 "(SELECT * FROM paxoskv.stat_calls WHERE calls > 0)") "))",
-	 false},
-	{"zones", 5000, ROWS_OF("paxoskv.zones"), false},
-	{"shard", 5000, ROWS_OF("paxoskv.stat_shard"), false},
-	{"successors", 1000, ROWS_OF("paxoskv.read_successors()"), true},
+	 ANY_MODE},
+	{"zones", 5000, ROWS_OF("paxoskv.zones"), ANY_MODE},
+	{"shard", 5000, ROWS_OF("paxoskv.stat_shard"), ANY_MODE},
+	{"successors", 1000, ROWS_OF("paxoskv.read_successors()"), WITH_PRIMARY},
+	{"physical", 1000, ROWS_OF("paxoskv.stat_physical"), PHYSICAL_MODE},
 	{"sessions", 2000,
 	 "SELECT json_build_object('count', count(*),"
 	 " 'relayed', count(*) FILTER (WHERE starts_with(query, 'relayed to ')),"
-	 " 'relay_roles', current_setting('paxoskv.relay_roles'))"
+	 " 'relay_roles', current_setting('paxoskv.relay_roles'), 'archive_mode', "
+	 "current_setting('archive_mode'))"
 	 " FROM pg_stat_activity WHERE backend_type = 'client backend' AND " IS_OTHER_PROGRAM,
-	 true},
+	 WITH_PRIMARY},
 	/* On a secondary, each reading of this view would log a warning. */
 	{"pins", 2000,
 	 "SELECT json_build_object('count', CASE WHEN primary_id = node_id THEN (SELECT count(*)"
 	 " FROM paxoskv.pinned_sessions WHERE " IS_OTHER_PROGRAM ") END) FROM @paxos_status()",
-	 true},
+	 WITH_PRIMARY},
 };
 
 #define N_SAMPLES ((int) (sizeof samples / sizeof samples[0]))
@@ -78,7 +89,8 @@ struct monitor
 	PGconn *server;
 	char *schema;
 	bool has_status;
-	bool in_primary_mode;
+	bool is_physical;
+	enum mode mode;
 	bool prepared[N_SAMPLES];
 	int64_t due_ms[N_SAMPLES];
 };
@@ -233,10 +245,15 @@ static void publish(struct monitor *monitor, const char *name, json_t *value)
 		node->trouble = NULL;
 		node->was_tried = true;
 		monitor->has_status = json_object_get(value, "role") != NULL;
-		monitor->in_primary_mode = json_is_integer(json_object_get(value, "term"));
+		monitor->mode = !json_is_integer(json_object_get(value, "term")) ? ANY_MODE
+						: monitor->is_physical                           ? PHYSICAL_MODE
+																		 : WITH_PRIMARY;
 	}
 	else if (strcmp(name, "session") == 0)
+	{
 		node->node_id = (int) json_integer_value(json_object_get(value, "node_id"));
+		monitor->is_physical = json_is_true(json_object_get(value, "physical"));
+	}
 	else if (json_object_get(value, "nodes") != NULL)
 		find_members(monitor, json_object_get(value, "nodes"));
 	pthread_mutex_unlock(&node->ui->lock);
@@ -309,9 +326,8 @@ static void take_samples(struct monitor *monitor)
 	/* Queries that are nearly due share this wake-up of the backend. */
 	for (int i = 0; i < N_SAMPLES && monitor->server != NULL; i++)
 	{
-		bool is_needed = samples[i].needs_primary_mode
-							 ? monitor->in_primary_mode
-							 : !monitor->has_status || strcmp(samples[i].name, "ping") != 0;
+		bool is_needed = samples[i].mode <= monitor->mode &&
+						 (!monitor->has_status || strcmp(samples[i].name, "ping") != 0);
 
 		if (is_needed && monitor->due_ms[i] <= now_ms() + RECONNECT_MS / 2)
 			take_sample(monitor, i);

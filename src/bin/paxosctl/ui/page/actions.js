@@ -46,8 +46,9 @@ function outcomeOf(action, answer, uncertain) {
 }
 
 function snapshotProgress() {
+	const copy = latest.cluster.physical ? "data" : "snapshot";
 	return latest.cluster.members
-		.flatMap(({ id, transfer }) => (transfer ? [`Node ${id} has ${percentDone(transfer)}% of the snapshot.`] : []))
+		.flatMap(({ id, transfer }) => (transfer ? [`Node ${id} has ${percentDone(transfer)}% of the ${copy}.`] : []))
 		.join(" ");
 }
 
@@ -127,9 +128,12 @@ export function transferLeader(id) {
 
 /** @param {number} id */
 export function transferPrimary(id) {
+	const restart = latest.cluster.physical
+		? " The present primary restarts, which ends the connections made directly to it."
+		: "";
 	confirmAndRun({
 		title: "Transfer the primary",
-		explanation: `Node ${id} becomes the primary and the leader. Sessions move there, except for those in paxoskv.pinned_sessions.`,
+		explanation: `Node ${id} becomes the primary and the leader. Sessions move there, except for those in paxoskv.pinned_sessions.${restart}`,
 		sql: (schema) => `SELECT ${schema}.paxos_transfer_primary(${id}) AS term;`,
 		outcome: () => success(`Node ${id} is the primary.`),
 		outlastsCancel: true,
@@ -154,12 +158,13 @@ export function addNode() {
 	const next = Math.max(...latest.cluster.members.map((member) => member.id)) + 1;
 	const id = h("input", { type: "number", min: 1, max: 2147483647, required: true, value: next });
 	const address = h("input", { required: true, placeholder: "db4:7432", spellcheck: "false", autofocus: true });
+	const signal = latest.cluster.physical ? ", and with the file paxoskv_replace.signal in its data directory" : "";
 	// A repeated attempt keeps its request ID, unless it asks for something else.
 	let requestId = newRequestId();
 	for (const input of [id, address]) input.addEventListener("input", () => (requestId = newRequestId()));
 	confirmAndRun({
 		title: "Add node",
-		explanation: "Start an empty server with this node ID first. It votes once it has copied the data.",
+		explanation: `Start an empty server with this node ID first${signal}. It votes once it has copied the data.`,
 		inputs: [
 			["Node ID", id],
 			["Peer address", address],

@@ -5,7 +5,7 @@ import { canJudge, healthRows } from "./health.js";
 /**
  * @import { Report } from "./api.js"
  * @typedef {{node_id: number, user: string, database: string, version: string, schema: string,
- *   cluster_name: string, functions?: string[]}} Session
+ *   cluster_name: string, physical?: boolean | null, functions?: string[]}} Session
  * @typedef {{error?: Report, role?: string, leader_id: number | null, quorum: boolean, detail: string | null,
  *   ballot: string | null, epoch: number, cluster_id: string | null, first_slot: number, chosen_slot: number,
  *   applied_slot: number, row_count: number | null, log_bytes: number, primary_id?: number | null,
@@ -18,19 +18,23 @@ import { canJudge, healthRows } from "./health.js";
  * @typedef {{kind: string, outcome: string, calls: number, seconds: number, bounds: number[], buckets: number[]}} Calls
  * @typedef {{name: string, is_first: boolean, state: string, shards: number, detail: string | null}} Shard
  * @typedef {{node_id: number, replay_lag_ms: number | null, obstacle: string | null}} Succession
+ * @typedef {{node_id: number, state: string, is_successor: boolean, lag_bytes: number | null,
+ *   retained_bytes: number | null, retention_limit_bytes: number | null, cloned_bytes: number | null,
+ *   clone_total_bytes: number | null, archiving_fails: boolean}} WalRow
  * @typedef {{session?: Session, status?: Status, calls?: {clock: number, rows?: Calls[]},
  *   members?: {nodes?: NodeRow[], changes?: Change[], transfers?: Transfer[]},
  *   zones?: {zone: string | null, survives_loss: boolean}[] | {error: Report},
  *   successors?: Succession[] | {error: Report}, pins?: {count?: number | null},
- *   sessions?: {count?: number, relayed?: number, relay_roles?: string},
- *   shard?: Shard[] | {error: Report}}} Samples
+ *   sessions?: {count?: number, relayed?: number, relay_roles?: string, archive_mode?: string},
+ *   physical?: WalRow[] | {error: Report}, shard?: Shard[] | {error: Report}}} Samples
  * @typedef {{label: string, node_id: number, expected_id: number, tried: boolean, trouble?: string, age_ms: number,
  *   samples: Samples}} ServerState
  * @typedef {ServerState & {index: number, live: boolean}} Server
  * @typedef {{generation: number, read_only: boolean, servers: ServerState[]}} State
  * @typedef {"" | "good" | "warn" | "bad" | "accent"} Tone
  * @typedef {{id: number, row: NodeRow, server?: Server, status?: Status, role: string, tone: Tone, down: boolean,
- *   primary: boolean, lag: number | null, transfer?: Transfer & {from: number}, succession?: Succession}} Member
+ *   primary: boolean, lag: number | null, transfer?: Transfer & {from: number}, succession?: Succession,
+ *   wal?: WalRow}} Member
  * @typedef {{text: string, tone: Tone, remedy?: string}} Finding
  */
 
@@ -39,6 +43,19 @@ const SILENT_MS = 1500;
 
 /** @type {Record<string, Tone>} */
 const VERDICT_TONES = { healthy: "good", degraded: "warn", unavailable: "bad", unknown: "warn" };
+
+/** What a member in physical mode does instead of following the primary. @type {Record<string, string | undefined>} */
+const REJOINS = {
+	catching_up: "Catching up",
+	waiting: "Not streaming",
+	cloning: "Cloning",
+	rewinding: "Rewinding",
+	foreign_data: "Foreign data",
+	lost_wal: "Lost WAL",
+};
+
+/** Physical mode has these functions, but refuses them. */
+const NOT_PHYSICAL = ["paxos_verify", "paxos_transfer_leader"];
 
 /**
  * Orders servers by how much their view of the cluster is worth.
@@ -113,6 +130,7 @@ export class Cluster {
 		this.judge = this.servers.find(canJudge);
 		this.verdictRows = this.judge ? healthRows(this.judge) : [];
 		this.session = this.servers.map((server) => server.samples.session).find((session) => session?.functions);
+		this.physical = this.session?.physical === true;
 		this.status = this.servers[0]?.samples.status;
 		this.shard = this.servers.map(shardOf).find(Boolean);
 		this.connecting = !this.best && all.some((server) => !server.tried);
@@ -148,6 +166,7 @@ export class Cluster {
 
 	/** @param {string} name of a function of the extension that writes or acts */
 	may(name) {
+		if (this.physical && NOT_PHYSICAL.includes(name)) return false;
 		return !this.readOnly && (this.session?.functions?.includes(name) ?? false);
 	}
 
@@ -197,7 +216,13 @@ export class Cluster {
 		const lag = status?.role && status.applied_slot >= expected ? 0 : row.lag_slots;
 		const successors = this.judge?.samples.successors;
 		const succession = Array.isArray(successors) ? successors.find(({ node_id }) => node_id === id) : undefined;
-		const member = { id, row, server, status, primary, lag, succession, down: false, transfer: this.#transferTo(id) };
+		const physical = this.best?.samples.physical;
+		const wal = Array.isArray(physical) ? physical.find(({ node_id }) => node_id === id) : undefined;
+		const transfer = wal ? this.#cloneOf(wal) : this.#transferTo(id);
+		const member = { id, row, server, status, primary, lag, succession, wal, down: false, transfer };
+		// The console cannot log in to a server that is being rewound, or that does not have the cluster's data yet.
+		const rejoin = wal && this.status?.quorum && REJOINS[wal.state];
+		if (rejoin) return { ...member, role: rejoin, tone: "warn", down: !row.connected };
 		if (!status && (server?.node_id || !row.connected || !this.best)) {
 			const isDown = this.best && !row.connected;
 			return { ...member, role: isDown ? "Down" : "No answer", tone: "bad", down: true };
@@ -209,6 +234,14 @@ export class Cluster {
 		if (row.state === "copying" || row.state === "leaving")
 			return { ...member, role: capitalized(row.state), tone: "warn" };
 		return { ...member, role: row.state === "replica" ? "Replica" : "Follower", tone: "good" };
+	}
+
+	/** @param {WalRow} wal */
+	#cloneOf({ node_id, state, cloned_bytes, clone_total_bytes }) {
+		const from = this.status?.primary_id;
+		if (state !== "cloning" || !from) return undefined;
+		const sizes = { rows_done: null, rows_total: null, bytes_done: cloned_bytes, bytes_total: clone_total_bytes };
+		return { role: "receiving", node_id, phase: "cloning", from, ...sizes };
 	}
 
 	/** @param {number} id */
@@ -229,7 +262,9 @@ export class Cluster {
 	 */
 	#memberFindings({ id, row, server, status, down }) {
 		const silence = brief(server?.trouble ?? row.trouble ?? "the server does not respond");
-		const texts = [...new Set([!down && row.trouble, status?.detail, status?.replay_error])].filter(
+		// In physical mode, the verdict says in its own words why a standby does not stream.
+		const replayError = this.physical && this.judge ? null : status?.replay_error;
+		const texts = [...new Set([!down && row.trouble, status?.detail, replayError])].filter(
 			(text) => text && !this.verdictRows.some(({ problem }) => problem.includes(text)),
 		);
 		const isReported = this.verdictRows.some(({ node_id, check }) => Number(node_id) === id && check === "node");

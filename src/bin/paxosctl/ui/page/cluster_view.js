@@ -24,11 +24,16 @@ function summary({ leaderId, members, status }) {
 }
 
 /** @param {Member} member */
-function progress({ lag, transfer, status }) {
+function progress({ lag, transfer, status, wal }) {
 	if (transfer) {
-		const bar = h("progress", { max: 100, value: percentDone(transfer), "aria-label": "Snapshot transfer" });
+		const bar = h("progress", {
+			max: 100,
+			value: percentDone(transfer),
+			"aria-label": wal ? "Clone" : "Snapshot transfer",
+		});
 		return [bar, ` from node ${transfer.from}: ${transfer.phase}`];
 	}
+	if (wal) return wal.lag_bytes === null ? "unknown" : wal.lag_bytes ? `${bytes(wal.lag_bytes)} of WAL` : "none";
 	const parts = [lag && plural(lag, "slot"), status?.replay_lag && `${plural(status.replay_lag, "slot")} to replay`];
 	return lag === null ? "unknown" : parts.filter(Boolean).join(", ") || "none";
 }
@@ -38,10 +43,10 @@ function progress({ lag, transfer, status }) {
  * @param {Cluster} cluster
  * @param {Member} member
  */
-function promotion(cluster, { id, row, down }) {
+function promotion(cluster, { id, row, down, wal }) {
 	const primary = cluster.status?.primary_id;
 	const role = primary ? "primary" : "leader";
-	const disabled = !row.voter || down || id === (primary ?? cluster.leaderId);
+	const disabled = !row.voter || down || id === (primary ?? cluster.leaderId) || wal?.is_successor === false;
 	const transfer = primary ? transferPrimary : transferLeader;
 	return (
 		cluster.may(`paxos_transfer_${role}`) &&
@@ -121,7 +126,11 @@ function contents(cluster) {
 		"div",
 		{ class: "overview" },
 		card(title, h("span", { class: "muted" }, summary(cluster)), picture(cluster)),
-		card("Activity", h("span", { class: "muted" }, "key calls and commits, on all nodes"), charts()),
+		card(
+			"Activity",
+			h("span", { class: "muted" }, `key calls${cluster.physical ? "" : " and commits"}, on all nodes`),
+			charts(),
+		),
 	);
 	if (cluster.status?.term) return [primaryCard(cluster), findings, overview, nodesCard(cluster)];
 	return [overview, findings, nodesCard(cluster)];

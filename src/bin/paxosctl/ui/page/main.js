@@ -77,9 +77,9 @@ function draw() {
  * These take turns, so that they can share a connection.
  * @param {Cluster} cluster
  */
-async function refreshExtras({ judge, best, status }) {
+async function refreshExtras({ judge, best, status, physical }) {
 	if (judge) await refreshHealth(judge);
-	if (best && status?.term && currentPage().name === "cluster") await refreshArchives(best);
+	if (best && status?.term && !physical && currentPage().name === "cluster") await refreshArchives(best);
 }
 
 /** A hidden tab asks for nothing: it would load the cluster, and use up the browser's six connections. */

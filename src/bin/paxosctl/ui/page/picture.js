@@ -1,7 +1,7 @@
 // Draws the cluster: nodes on a ring, grouped by zone, and the links between them.
 
 import { svg } from "./dom.js";
-import { count, plural, visible } from "./format.js";
+import { bytes, count, plural, visible } from "./format.js";
 
 /**
  * @import { Cluster, Member, Transfer } from "./cluster.js"
@@ -63,8 +63,10 @@ function link(cluster, a, b) {
 }
 
 /** @param {Member} member */
-function caption({ lag, transfer, down, status, succession }) {
-	if (transfer) return `snapshot ${percentDone(transfer)}%`;
+function caption({ lag, transfer, down, status, succession, wal }) {
+	if (transfer) return `${wal ? "copied" : "snapshot"} ${percentDone(transfer)}%`;
+	if (wal?.lag_bytes) return `${bytes(wal.lag_bytes)} behind`;
+	if (wal) return !down && ["primary", "streaming"].includes(wal.state) ? "up to date" : "";
 	if (lag) return `${plural(lag, "slot")} behind`;
 	if (succession?.replay_lag_ms) return `replay ${count(succession.replay_lag_ms / 1000)} s behind`;
 	if (status?.replay_error || (status?.replay_lag && succession?.replay_lag_ms !== 0)) return "replay is behind";

@@ -1,8 +1,8 @@
 // The card that leads the Cluster view in primary mode: who serves, who could take over, which sessions are relayed, and how
-// recent the backups are.
+// recent the backups are. In physical mode, the retained WAL and its archiving take the place of the backups.
 
 import { badge, card, h, table } from "./dom.js";
-import { count, duration, plural, visible } from "./format.js";
+import { bytes, count, duration, plural, visible } from "./format.js";
 import { archives } from "./health.js";
 
 /** @import { Cluster, Member } from "./cluster.js" */
@@ -36,6 +36,20 @@ function relayFacts(members) {
 	return [
 		fact("Relayed roles", roles === "" ? "None" : visible(roles, 60)),
 		fact("A switchover would end", typeof pinned === "number" ? plural(pinned, "session") : "Unknown"),
+	];
+}
+
+/** @param {Member[]} members */
+function physicalFacts(members) {
+	const primary = members.find((member) => member.primary);
+	const { archive_mode, relay_roles } = (primary?.server?.live && primary.server.samples.sessions) || {};
+	const limit = primary?.wal?.retention_limit_bytes;
+	const retained = Math.max(...members.map(({ wal }) => wal?.retained_bytes ?? 0));
+	const archiving = archive_mode === "off" ? "Off" : primary?.wal?.archiving_fails ? "Failing" : "On";
+	return [
+		fact("Retained WAL", limit ? `${bytes(Math.min(retained, limit))} of at most ${bytes(limit)}` : "Unknown"),
+		fact("WAL archiving", archive_mode ? archiving : "Unknown"),
+		fact("Relayed roles", relay_roles === "" ? "All but superusers" : visible(relay_roles ?? "Unknown", 60)),
 	];
 }
 
@@ -75,9 +89,13 @@ export function primaryCard(cluster) {
 			{ class: "key-facts" },
 			fact("Primary", status?.primary_id ? `Node ${status.primary_id}` : "None"),
 			fact("Possible successors", successors.map(({ id }) => `Node ${id}`).join(", ") || otherwise),
-			fact("Last backup", archives.lastBackup ? age(archives.lastBackup.age) : "Unknown"),
-			archiveFacts(),
-			relayFacts(members),
+			cluster.physical
+				? physicalFacts(members)
+				: [
+						fact("Last backup", archives.lastBackup ? age(archives.lastBackup.age) : "Unknown"),
+						archiveFacts(),
+						relayFacts(members),
+					],
 		),
 		table(
 			[["Node"], ["Failover"], ["Replay lag", "number"], ["Sessions", "number"], ["Of these, relayed", "number"]],

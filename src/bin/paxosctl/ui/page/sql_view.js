@@ -163,8 +163,10 @@ class SqlRunner {
 	 * @param {string} sql
 	 */
 	#runOn(server, sql) {
-		// A role that may not call paxos_sync() can only read the node's copy as it is.
-		const consistency = this.consistency.disabled ? "local" : this.consistency.value;
+		// A role that may not call paxos_sync() can only read the node's copy as it is, and so can any role on a standby.
+		const { physical, status } = latest.cluster;
+		const isStandby = physical && server.node_id !== status?.primary_id;
+		const consistency = this.consistency.disabled || isStandby ? "local" : this.consistency.value;
 		return run({ server: server.index, kind: "user", sql, consistency, id: this.#running });
 	}
 }
@@ -198,7 +200,11 @@ export function sqlView() {
 			runner.listNodes(cluster);
 			consistency.disabled = cluster.session?.functions?.includes("paxos_sync") === false;
 			if (consistency.disabled) consistency.value = "local";
-			patch(mode, cluster.session && cluster.readOnly && "One statement at a time, in a read-only transaction");
+			const notes = [
+				cluster.session && cluster.readOnly && "One statement at a time, in a read-only transaction",
+				cluster.physical && "Standbys always read with local consistency",
+			];
+			patch(mode, notes.filter(Boolean).join(" · "));
 		},
 	};
 }

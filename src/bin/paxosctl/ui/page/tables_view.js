@@ -1,5 +1,6 @@
-// The Tables view: the replicated tables of both modes, the largest first.
+// The Tables view: the replicated tables of all modes, the largest first.
 
+import { latest } from "./cluster.js";
 import { badge, card, empty, h, table } from "./dom.js";
 import { bytes, count, plural, visible } from "./format.js";
 import { LiveQuery } from "./live_query.js";
@@ -17,14 +18,24 @@ const MULTI_WRITER =
 	"SELECT 'replicated' AS schema, name::text COLLATE \"C\", rows, coalesce(bytes, 0) AS bytes, 'Multi-writer' AS mode FROM paxoskv.tables";
 
 // Counting the rows would read them all, so these are the statistics' estimates. Measuring a locked table would wait.
-const PRIMARY = `SELECT n.nspname::text, c.relname::text, greatest(c.reltuples::bigint, pg_stat_get_live_tuples(c.oid)),
+const ESTIMATES = `n.nspname::text, c.relname::text, greatest(c.reltuples::bigint, pg_stat_get_live_tuples(c.oid)),
 		CASE WHEN c.oid IN (SELECT relation FROM pg_locks WHERE mode = 'AccessExclusiveLock')
-			THEN c.relpages * current_setting('block_size')::bigint ELSE coalesce(pg_total_relation_size(c.oid), 0) END, 'Primary'
+			THEN c.relpages * current_setting('block_size')::bigint ELSE coalesce(pg_total_relation_size(c.oid), 0) END`;
+const PRIMARY = `SELECT ${ESTIMATES}, 'Primary'
 	FROM paxoskv.schemas AS s JOIN pg_namespace AS n ON n.nspname = s.name JOIN pg_class AS c ON c.relnamespace = n.oid
 	WHERE c.relkind IN ('r', 'm')`;
 
+const PHYSICAL = `SELECT ${ESTIMATES}, 'Physical'
+	FROM pg_namespace AS n JOIN pg_class AS c ON c.relnamespace = n.oid
+	WHERE c.relkind IN ('r', 'm') AND c.relpersistence = 'p' AND n.nspname NOT IN ('pg_catalog', 'information_schema', 'paxoskv')`;
+
 /** @param {Row[]} rows */
 function sizes(rows) {
+	if (rows.length === 0 && latest.cluster.physical)
+		return empty(
+			"This database has no tables",
+			"Physical mode replicates all databases, but the console shows only this one.",
+		);
 	if (rows.length === 0)
 		return empty(
 			"No tables are replicated",
@@ -35,8 +46,8 @@ function sizes(rows) {
 	const cells = rows.map(({ schema, name, mode, rows: n, bytes: size }) => ({
 		cells: [
 			[h("span", { class: "muted" }, `${visible(schema)}.`), visible(name)],
-			badge(mode, mode === "Primary" ? "accent" : ""),
-			(mode === "Primary" ? "≈ " : "") + count(n),
+			badge(mode, mode === "Multi-writer" ? "" : "accent"),
+			(mode === "Multi-writer" ? "" : "≈ ") + count(n),
 			bytes(size),
 			h("progress", { max: Number(largest) || 1, value: size, "aria-hidden": "true" }),
 		],
@@ -61,8 +72,11 @@ function sizes(rows) {
  */
 async function load(query, server) {
 	const hasPrimaryMode = server.samples.session?.version !== "0.3.0";
+	const tables = hasPrimaryMode
+		? `${MULTI_WRITER} UNION ALL ${latest.cluster.physical ? PHYSICAL : PRIMARY}`
+		: MULTI_WRITER;
 	const rows = await query(`SELECT *, count(*) OVER () AS tables, sum(bytes) OVER () AS total
-		FROM (${hasPrimaryMode ? `${MULTI_WRITER} UNION ALL ${PRIMARY}` : MULTI_WRITER}) AS t
+		FROM (${tables}) AS t
 		ORDER BY bytes DESC, schema, name LIMIT ${MAX_ROWS}`);
 	return () => sizes(rows);
 }
