@@ -44,6 +44,8 @@ enum exit_status command_run(struct session *session, const struct arguments *ar
 /* setup/ */
 enum exit_status run_init(struct session *session, const struct arguments *arguments);
 enum exit_status run_join(struct session *session, const struct arguments *arguments);
+enum exit_status run_renew(struct session *session, const struct arguments *arguments);
+enum exit_status run_leave(struct session *session, const struct arguments *arguments);
 enum exit_status run_replicate(struct session *session, const struct arguments *arguments);
 
 /* keys.c */

@@ -29,11 +29,15 @@
 
 /* In the order in which help lists them. */
 const struct command commands[] = {
-	{"init", "FILE [ADDRESS]", 1, 2, SETUP | ONE(OPTION_NAME), COMPLETE_NOTHING,
-	 "make the local server the first node, and write a join file",
+	{"init", "FILE [ADDRESS]", 1, 2, SETUP | ONE(OPTION_NAME) | ONE(OPTION_PHYSICAL) | ONE(OPTION_FORCE),
+	 COMPLETE_NOTHING, "make the local server the first node, and write a join file",
 	 "Run this with sudo, or as the server's user. --dbname names the database to\n"
 	 "replicate, which is created if necessary. ADDRESS is the HOST[:PORT] at which other\n"
 	 "nodes reach this one, by default its host name and port 7432.\n"
+	 "\n"
+	 "With --physical, all databases are replicated, and --dbname names the one for keys.\n"
+	 "The server can also be one that was restored from a backup, or has left a cluster.\n"
+	 "--force accepts that nodes of its former cluster are still running.\n"
 	 "\n"
 	 "The command sets up the settings, TLS, pg_hba.conf, the extension and the superuser\n"
 	 "paxoskv_dba, whose password it writes to FILE. It shows all changes, and asks first.\n"
@@ -42,12 +46,26 @@ const struct command commands[] = {
 	 "The exit status is 1 if the cluster has a problem other than too few nodes, 2 if\n"
 	 "nothing was changed, and 3 if the command has to be run again.",
 	 run_init},
-	{"join", "FILE [ADDRESS]", 1, 2, SETUP | ONE(OPTION_FORCE), COMPLETE_NOTHING,
+	{"join", "FILE [ADDRESS]", 1, 2, SETUP | ONE(OPTION_FORCE) | ONE(OPTION_DISCARD_OLD), COMPLETE_NOTHING,
 	 "add the local server to the cluster of a join file",
 	 "This works like \"init\", but the cluster's database must be empty or absent here.\n"
-	 "It waits until the server has all data. With --force, the server replaces a lost\n"
-	 "member that had the same address.",
+	 "In physical mode the whole server must be empty, unless you give --discard-old.\n"
+	 "The command copies a member's settings and pg_hba.conf, and waits until the server\n"
+	 "has all data. With --force, it replaces a lost member that had the same address.",
 	 run_join},
+	{"renew", "", 0, 0, PLANS | ONE(OPTION_TLS_CERT) | ONE(OPTION_TLS_KEY) | ONE(OPTION_TLS_CA),
+	 COMPLETE_NOTHING, "give the local node a new certificate",
+	 "Run this with sudo, or as the server's user. It needs no restart. With a CA of your\n"
+	 "own, name the new files, or overwrite the old ones first.",
+	 run_renew},
+	{"leave", "", 0, 0, PLANS | ONE(OPTION_KEEP) | ONE(OPTION_FORCE) | ONE(OPTION_RESTART_COMMAND),
+	 COMPLETE_NOTHING, "turn the local node back into a plain server",
+	 "Run this with sudo, or as the server's user. The node is removed from its cluster,\n"
+	 "and closed to applications. With --keep it stays open instead, and all other nodes\n"
+	 "are removed. No data is deleted. The command shows all changes, and asks first.\n"
+	 "\n"
+	 "--force goes on without a majority. With --keep, that can lose the latest commits.",
+	 run_leave},
 	{"get", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
 	 READS | RANGES | ONE(OPTION_LONG) | ONE(OPTION_NO_NEWLINE) | ONE(OPTION_BINARY) | ONE(OPTION_AS_OF),
 	 COMPLETE_KEYS, "print a key's value, or list a range of keys",

@@ -33,6 +33,7 @@
 #include "serving/term/drain.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
@@ -263,6 +264,7 @@ static void stop_clone(StewardWorker *worker)
 static void promote(const struct steward *steward, const struct control *control)
 {
 	ereport(LOG, (errmsg("paxoskv is promoting this server for term " UINT64_FORMAT, steward->term)));
+	injection_point("promotion");
 	physical_set_trouble("");
 	pg_atomic_write_u64(&primary_board->claimed_term, steward->term);
 	timelines_skip_to(steward->stock.replayed.timeline, (TimeLineID) steward->term);

@@ -18,9 +18,10 @@ use PostgreSQL::Test::Utils ();
 
 sub new
 {
-	my ($class) = @_;
+	my ($class, %options) = @_;
 	my $self = $class->SUPER::new(nodes => 0, secret => 0, start => 0, replicate => 0);
 	$self->{join_file} = PostgreSQL::Test::Utils::tempdir() . '/cluster.join';
+	$self->{is_physical} = $options{physical};
 	return $self;
 }
 
@@ -46,7 +47,7 @@ sub plain_server
 sub begin_ctl
 {
 	my ($self, $id, $input, @arguments) = @_;
-	$self->expect_snapshot($id) if grep({ $_ eq 'join' } @arguments) && !$self->{joining}{ $self->node($id)->name }++;
+	$self->expect_snapshot($id) if !$self->{is_physical} && grep({ $_ eq 'join' } @arguments) && !$self->{joining}{ $self->node($id)->name }++;
 	my $run = PaxosKV::Ctl->new($self, $id)->start_with($input, @arguments);
 	$run->{node} = $self->node($id);
 	return $run;

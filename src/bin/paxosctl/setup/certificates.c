@@ -191,6 +191,16 @@ static struct identity issue(struct identity ca, const char *host)
 	return identity;
 }
 
+const char *certificate_end(const char *path)
+{
+	STACK_OF(X509) *chain = parse_certificates(read_required_file(path));
+	struct tm end = {0};
+
+	(void) ASN1_TIME_to_tm(X509_get0_notAfter(sk_X509_value(chain, 0)), &end);
+	sk_X509_pop_free(chain, X509_free);
+	return keep_format("%d-%02d-%02d", end.tm_year + 1900, end.tm_mon + 1, end.tm_mday);
+}
+
 /* ---------------------------------------------------------------- planning */
 
 /* A link is not resolved, because tools that renew certificates point it to the new file. */
@@ -235,6 +245,7 @@ struct tls_files certificates_plan(struct setup *setup, const struct node_spec *
 							  users_file(setup, OPTION_TLS_CA, "paxoskv.tls_ca_file")};
 	struct identity ca = {node->ca_certificate, node->ca_key};
 	struct identity own;
+	const char *flaw;
 
 	if (files.certificate != NULL || files.key != NULL || files.ca != NULL)
 	{
@@ -246,9 +257,13 @@ struct tls_files certificates_plan(struct setup *setup, const struct node_spec *
 	own = (struct identity){read_optional_file(files.certificate), read_optional_file(files.key)};
 	if (ca.certificate == NULL)
 		ca = create_ca();
-	if (own.certificate == NULL || own.key == NULL ||
+	if (setup->is_renewing || own.certificate == NULL || own.key == NULL ||
 		find_flaw(own, ca.certificate, node->address.host) != NULL)
 		own = issue(ca, node->address.host);
+	if ((flaw = find_flaw(own, ca.certificate, node->address.host)) != NULL)
+		setup_fail("could not issue a valid certificate: %s\nHINT:  To replace the CA, see \"Renewing "
+				   "certificates\" in the manual.",
+				   flaw);
 	/* The key comes first, so that an interruption cannot leave a CA without it. */
 	if (ca.key != NULL)
 		(void) plan_credential(setup, "ca.key", ca.key, 0600);

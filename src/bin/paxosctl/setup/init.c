@@ -12,6 +12,14 @@
 #define NAME_BYTES_MAX 63
 #define START_MS 30000
 
+/* A repeated command need not repeat the option. */
+static bool is_physical(struct setup *setup)
+{
+	return setup->arguments->option[OPTION_PHYSICAL] != NULL ||
+		   sql_is_true(&setup->local, "SELECT nullif($1, '')::boolean",
+					   local_configured(setup, "paxoskv.physical"));
+}
+
 /* ---------------------------------------------------------------- the database */
 
 /* The choice is permanent, so it is not left to a default if there is more than one candidate. */
@@ -25,7 +33,7 @@ static const char *choose_database(struct setup *setup)
 
 	if (setup->arguments->option[OPTION_DBNAME] == NULL && strcmp(named, "postgres") == 0)
 	{
-		if (configured[0] == '\0' && others[0] != '\0')
+		if (configured[0] == '\0' && others[0] != '\0' && !is_physical(setup))
 			setup_fail("only one database can be replicated, and this server has several: postgres, "
 					   "%s\nHINT:  Choose one with --dbname.",
 					   others);
@@ -94,6 +102,49 @@ static const char *configured_or(struct setup *setup, const char *name, const ch
 	return value[0] != '\0' ? value : fallback;
 }
 
+/* A restored server still has its node's configuration, and applications still list that node's address. */
+static void check_former_members(struct setup *setup)
+{
+	const char *members = local_configured(setup, "paxoskv.join");
+
+	for (const char *member; (member = next_item(&members, ',')) != NULL;)
+		if (setup->arguments->option[OPTION_FORCE] == NULL &&
+			connection_probe(address_parse(member).host, address_parse(member).port) == NULL)
+			setup_fail(
+				"a node of this server's former cluster is still running at \"%s\"\n"
+				"DETAIL:  An application that lists both servers could write to both.\n"
+				"HINT:  Stop all of that cluster's servers. If no application knows this one, add --force.",
+				member);
+}
+
+/* Such an application works until the first failover. */
+static void warn_about_superusers(struct setup *setup)
+{
+	const char *roles =
+		sql_value(&setup->local, "SELECT string_agg(DISTINCT quote_ident(rolname), ', ') FROM "
+								 "pg_stat_activity JOIN pg_roles AS r ON r.oid = usesysid"
+								 " WHERE rolsuper AND backend_type = 'client backend' AND client_addr IS NOT "
+								 "NULL AND pid <> pg_backend_pid()");
+
+	if (roles[0] != '\0' && local_configured(setup, "paxoskv.relay_roles")[0] == '\0')
+		complain("WARNING:  these superusers have sessions here, which will not follow the primary to "
+				 "another node: %s\n"
+				 "HINT:  If they are an application's, give it an ordinary role, or list all its roles in "
+				 "paxoskv.relay_roles.",
+				 roles);
+}
+
+static void check_mode(struct setup *setup, bool has_extension)
+{
+	if (has_extension && is_physical(setup) && !local_runs_physical_mode(setup))
+		setup_fail("this server belongs to a cluster that is not in physical mode\n"
+				   "HINT:  First make it a plain server, with \"paxosctl leave --keep\".");
+	if (is_physical(setup) && local_has_file(setup, "recovery.signal"))
+		local_plan_end_of_recovery(setup);
+	else if (!local_runs_physical_mode(setup))
+		local_refuse_standby(setup);
+}
+
 static struct node_spec describe_first_node(struct setup *setup, const char *database, const char *password)
 {
 	const char *peers = local_configured(setup, "paxoskv.peers");
@@ -102,20 +153,27 @@ static struct node_spec describe_first_node(struct setup *setup, const char *dat
 		.id = configured_or(setup, "paxoskv.node_id", "1"),
 		.cluster_name = name != NULL ? name : configured_or(setup, "paxoskv.cluster_name", "paxoskv"),
 		.database = database,
+		.is_physical = is_physical(setup),
 		.relay_roles = local_configured(setup, "paxoskv.relay_roles"),
 		.password = password != NULL ? password : random_hex(24),
 		.ca_certificate = read_optional_file(local_credential(setup, "ca.crt")),
 		.ca_key = read_optional_file(local_credential(setup, "ca.key"))};
 
-	if (strchr(peers, ',') != NULL || local_configured(setup, "paxoskv.join")[0] != '\0')
+	node.forgets_cluster = node.is_physical && !local_runs_physical_mode(setup) &&
+						   (setup->local.version[0] != '\0' || local_is_preloaded(setup) ||
+							local_has_file(setup, RESTORED_FILE));
+	if (node.forgets_cluster)
+		check_former_members(setup);
+	else if (strchr(peers, ',') != NULL || local_configured(setup, "paxoskv.join")[0] != '\0')
 		setup_fail("this server is already configured for a cluster, in paxoskv.peers or paxoskv.join\n"
 				   "HINT:  To join that cluster, run \"paxosctl join\". If it is gone for good, remove those "
 				   "settings to start a new one.");
 	if (node.cluster_name[0] == '\0' || strlen(node.cluster_name) > NAME_BYTES_MAX)
 		setup_fail("the cluster's name must have 1 to %d bytes", NAME_BYTES_MAX);
 	(void) next_item(&peers, '=');
-	node.address = address_of_node(setup, peers);
-	if (local_configured(setup, "paxoskv.secret_file")[0] == '\0')
+	node.address = address_of_node(setup, strchr(peers, ',') == NULL ? peers : "");
+	/* With a new secret, the nodes of an earlier cluster cannot reach this one. */
+	if (node.forgets_cluster || local_configured(setup, "paxoskv.secret_file")[0] == '\0')
 		node.secret = keep_format("%s\n", random_hex(32));
 	return node;
 }
@@ -145,9 +203,12 @@ static void form_cluster(struct setup *setup)
 static void write_join_file(struct setup *setup, const char *host, const char *database, const char *password)
 {
 	struct address address = address_for_sql(setup, host);
+	const char *addresses = address_text(address);
 
 	join_file_check_login(setup, address, database, password);
-	join_file_write(setup->arguments->words[0], address, database, password);
+	if (sql_is_true(&setup->local, "SELECT count(*) > 1 FROM paxoskv.nodes"))
+		addresses = list_sql_addresses(&setup->local);
+	join_file_write(setup->arguments->words[0], addresses, database, password);
 	setup_print("The join file \"%s\" is ready. Keep it secret.", setup->arguments->words[0]);
 }
 
@@ -160,7 +221,7 @@ static enum exit_status init_member(struct setup *setup, const char *database, c
 		setup_fail("this server is a member of a cluster that paxosctl has not set up\nHINT:  To add nodes "
 				   "to it, see \"Manual configuration\" in the manual.");
 	setup_print("This server is already a member at \"%s\", and keeps its settings.", address_text(address));
-	configuration_plan_clients(setup, database);
+	rules_plan_clients(setup, &(struct node_spec){.database = database, .is_physical = is_physical(setup)});
 	if (!plan_confirm(setup, "write the join file", false))
 		return EXIT_DONE;
 	plan_apply(setup);
@@ -181,10 +242,11 @@ static enum exit_status init(struct setup *setup)
 	password = read_optional_file(local_credential(setup, "password"));
 	password = next_item(&password, '\n');
 	has_extension = local_enter_database(setup, database);
+	check_mode(setup, has_extension);
 	if (has_extension && sql_is_true(&setup->local, "SELECT role = 'removed' FROM @paxos_status()"))
 		setup_fail("this server has been removed from its cluster\n"
 				   "HINT:  To get a join file, run this command on a member. To start a new cluster here, "
-				   "first see \"Uninstalling\" in the manual.");
+				   "first see \"Leaving\" in the manual.");
 	if (has_extension && sql_is_true(&setup->local,
 									 "SELECT bool_or(self) AND (count(*) > 1 OR $1 <> '') FROM "
 									 "paxoskv.nodes, @paxos_status() WHERE cluster_id IS NOT NULL",
@@ -193,11 +255,14 @@ static enum exit_status init(struct setup *setup)
 	node = describe_first_node(setup, database, password);
 	if (password != NULL)
 		warn_about_old_credentials(setup);
+	if (node.is_physical)
+		warn_about_superusers(setup);
 	network_check_own(setup, node.address);
 	plan_database(setup, database);
 	configuration_plan(setup, &node);
 	if (!plan_confirm(setup,
-					  has_extension ? "write the join file" : "create the extension\nwrite the join file",
+					  setup->local.version[0] != '\0' ? "write the join file"
+													  : "create the extension\nwrite the join file",
 					  !has_extension))
 		return EXIT_DONE;
 	plan_apply(setup);

@@ -35,8 +35,17 @@ static void connect_to_member(struct setup *setup)
 		"Check that this machine can resolve that name, that the port is open, and that listen_addresses "
 		"covers it. If that server is gone, run \"paxosctl init FILE\" on another member.";
 
-	if (sql_try(&setup->member, "SELECT") != NULL)
-		return;
+	for (int i = 0; i < setup->member.n_nodes; i++)
+	{
+		const struct node *tried = &setup->member.nodes[setup->member.at];
+
+		if (sql_try(&setup->member, "SELECT") != NULL)
+			return;
+		/* A refusal tells more than the silence of another host. */
+		node = tried;
+		if (strstr(node->trouble, DBA_ROLE) != NULL && strstr(node->trouble, "cannot accept") == NULL)
+			break;
+	}
 	if (strstr(node->trouble, "pg_hba.conf") != NULL)
 		hint = "Admit this machine by running \"paxosctl init FILE --clients NETWORK\" on that server.";
 	else if (strstr(node->trouble, DBA_ROLE) != NULL)
@@ -63,47 +72,6 @@ static void check_versions(struct setup *setup)
 				   "version, or first finish the cluster's upgrade.",
 				   setup->member.version);
 	require_extensions(&setup->local, "this server", extensions);
-}
-
-/*
- * Warns about settings that an application would find changed after a failover.  A value comes from the configuration files if our
- * session or its database overrides it, or if a restart could change it.  The names of categories are translated, so each category is
- * identified by one of its settings.
- */
-static void warn_about_settings(struct setup *setup)
-{
-	static const char settings[] =
-		"SELECT json_object_agg(name, btrim(regexp_replace(value, '(,\\s*)?paxoskv', '', 'g'), ', '))"
-		" FROM pg_settings AS s, coalesce(CASE WHEN source = 'command line'"
-		" OR source !~ 'client|database|user' AND context <> 'postmaster' THEN reset_val END,"
-		" (SELECT setting FROM pg_file_settings WHERE lower(name) = lower(s.name)"
-		" ORDER BY seqno DESC LIMIT 1), boot_val, '') AS value"
-		" WHERE name IN ('max_connections', 'max_locks_per_transaction', 'wal_level')"
-		" OR category IN (SELECT category FROM pg_settings WHERE name IN"
-		" ('search_path', 'TimeZone', 'shared_preload_libraries', 'standard_conforming_strings'))";
-	static const char differences[] =
-		"SELECT key, own.value, theirs.value"
-		" FROM json_each_text($1::json) AS own JOIN json_each_text($2::json) AS theirs USING (key)"
-		" WHERE lower(replace(own.value, ' ', '')) <> lower(replace(theirs.value, ' ', '')) ORDER BY 1";
-	const PGresult *rows = sql_rows(&setup->local, differences, sql_value(&setup->local, settings),
-									sql_value(&setup->member, settings));
-
-	for (int i = 0; i < PQntuples(rows); i++)
-		complain("WARNING:  %s is \"%s\" here, but \"%s\" in the cluster", PQgetvalue(rows, i, 0),
-				 PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2));
-}
-
-/* These belong to applications and extensions, which may not be loaded yet.  Their values can be secrets. */
-static void warn_about_custom_settings(struct setup *setup)
-{
-	const PGresult *rows =
-		sql_rows(&setup->member, "SELECT DISTINCT ON (1) lower(name), setting FROM pg_file_settings"
-								 " WHERE name ~ '[.]' AND name !~* '^paxoskv[.]' ORDER BY 1, seqno DESC");
-
-	for (int i = 0; i < PQntuples(rows); i++)
-		if (strcmp(local_configured(setup, PQgetvalue(rows, i, 0)), PQgetvalue(rows, i, 1)) != 0)
-			complain("WARNING:  this setting has another value here than in the cluster: %s",
-					 PQgetvalue(rows, i, 0));
 }
 
 static void warn_about_roles(struct setup *setup)
@@ -152,19 +120,8 @@ static const char *check_members(struct setup *setup, struct address own)
 
 static void check_empty(struct setup *setup, const char *database)
 {
-	static const char first_object[] =
-		"SELECT pg_describe_object(classid, objid, 0) FROM pg_depend AS d JOIN pg_namespace AS n ON "
-		"(n.tableoid, n.oid) = (refclassid, refobjid)"
-		" WHERE nspname !~ '^(pg_|information_schema$|paxoskv$)' AND deptype = 'n' AND objid NOT IN (SELECT "
-		"oid FROM pg_extension WHERE extname = 'paxoskv')"
-		" AND NOT EXISTS (SELECT FROM pg_depend AS e WHERE (e.classid, e.objid, e.deptype) = (d.classid, "
-		"d.objid, 'e')) ORDER BY objid LIMIT 1";
-	const char *object = sql_value(&setup->local, first_object);
+	const char *object = local_find_object(setup);
 
-	if (object[0] == '\0')
-		object = sql_value(&setup->local, "SELECT 'large objects' FROM pg_largeobject_metadata LIMIT 1");
-	if (object[0] == '\0' && setup->local.version[0] != '\0')
-		object = sql_value(&setup->local, "SELECT 'keys' FROM paxoskv.kv LIMIT 1");
 	if (object[0] != '\0')
 		setup_fail(
 			"database \"%s\" on this server is not empty: it has %s\nHINT:  A joining server gets all data "
@@ -211,7 +168,7 @@ static const char *find_membership(struct setup *setup, const char *database)
 			cluster, id))
 		setup_fail(
 			"this server belongs to another cluster, or has been removed from this one\nHINT:  If its data "
-			"is no longer needed, use a new data directory, or see \"Uninstalling\" in the manual.");
+			"is no longer needed, use a new data directory, or see \"Leaving\" in the manual.");
 	return id;
 }
 
@@ -271,35 +228,15 @@ static bool reserve_id(struct setup *setup, const char *id, const char *address)
 
 /* ---------------------------------------------------------------- joining */
 
-/* Files are read as bytea, because their comments need not be valid UTF8. */
-static const char *decode_file(const char *value)
-{
-	size_t length;
-	char *bytes = require_memory(PQunescapeBytea((const unsigned char *) value, &length));
-	const char *text = keep_text(copy_bytes(bytes, length));
-
-	PQfreemem(bytes);
-	return text;
-}
-
 static const char *read_members_file(struct setup *setup, const char *setting)
 {
 	if (sql_setting(&setup->member, setting)[0] == '\0')
 		setup_fail("the cluster no longer sets %s\nHINT:  See \"Manual configuration\" in the manual.",
 				   setting);
-	return decode_file(sql_value(&setup->member, "SELECT pg_read_binary_file(current_setting($1))", setting));
+	return sql_read_file(&setup->member, sql_setting(&setup->member, setting));
 }
 
-static const char *read_members_rules(struct setup *setup)
-{
-	static const char text[] = "SELECT string_agg(pg_read_binary_file(file), E'\\n' ORDER BY position)"
-							   " FROM (SELECT " RULE_FILE " AS file, min(ordinality) AS position"
-							   " FROM pg_hba_file_rules() WITH ORDINALITY AS r GROUP BY 1) AS files";
-
-	return decode_file(sql_value(&setup->member, text));
-}
-
-static struct node_spec describe_new_node(struct setup *setup, const char *database)
+static struct node_spec describe_new_node(struct setup *setup, const char *database, bool is_physical)
 {
 	const char *ca_key = sql_value(&setup->member, READ_CREDENTIAL, "ca.key");
 
@@ -311,13 +248,15 @@ static struct node_spec describe_new_node(struct setup *setup, const char *datab
 							  .secret = read_members_file(setup, "paxoskv.secret_file"),
 							  .ca_certificate = read_members_file(setup, "paxoskv.tls_ca_file"),
 							  .ca_key = ca_key[0] != '\0' ? ca_key : NULL,
-							  .hba_text = read_members_rules(setup)};
+							  .is_physical = is_physical,
+							  .settings = settings_read_members(setup, is_physical)};
 }
 
 static void make_plan(struct setup *setup, const struct node_spec *node)
 {
 	setup->plan = (struct plan){0};
-	plan_database(setup, node->database);
+	if (!node->is_physical)
+		plan_database(setup, node->database);
 	configuration_plan(setup, node);
 }
 
@@ -360,27 +299,61 @@ static void make_member_rejoin(struct setup *setup, const char *address)
 		complain("WARNING:  could not set paxoskv.join on the member at \"%s\"\n"
 				 "HINT:  Set it to \"%s\" there, so that the server cannot form a second cluster if it "
 				 "loses its log.",
-				 setup->member.nodes[0].host, address);
+				 PQhost(setup->member.server), address);
 }
 
-static enum exit_status admit(struct setup *setup, const char *id, const char *address, bool replaces)
+/* A copy of the file that lists only one server would stop working with that. */
+static void update_join_file(struct setup *setup, const struct node_spec *node, const char *addresses)
 {
-	remark("waiting for node %s to have the cluster's data", id);
+	const char *path = setup->arguments->words[0];
+	bool is_writable;
+
+	local_act_as_caller(true);
+	is_writable = join_file_is_writable(path);
+	local_act_as_caller(false);
+	if (is_writable)
+		join_file_write(path, addresses, node->database, connection_setting(&setup->member, "password"));
+}
+
+static enum exit_status admit(struct setup *setup, const struct node_spec *node, bool replaces)
+{
+	const char *address = address_text(node->address);
+	const char *call = replaces ? "SELECT @paxos_replace_node($1::int, $1::int, $2, NULL::text)"
+								: "SELECT @paxos_add_node($1::int, $2, NULL::text)";
+	const char *addresses;
+
+	remark("waiting for node %s to have the cluster's data", node->id);
 	setup_note_change();
-	(void) sql_rows(&setup->member,
-					replaces ? "SELECT @paxos_replace_node($1::int, $1::int, $2, NULL::text)"
-							 : "SELECT @paxos_add_node($1::int, $2, NULL::text)",
-					id, address);
+	if (node->is_physical)
+		standby_admit(setup, node, call);
+	else
+		(void) sql_rows(&setup->member, call, node->id, address);
 	if (member_would_form_cluster(setup))
 		make_member_rejoin(setup, address);
-	release_id(setup, id);
-	setup_print("This server is node %s, at \"%s\".", id, address);
-	return verdict_await(&setup->local, VERDICT_SETTLED);
+	release_id(setup, node->id);
+	addresses = list_sql_addresses(&setup->member);
+	update_join_file(setup, node, addresses);
+	setup_print("This server is node %s, at \"%s\".", node->id, address);
+	if (!node->is_physical)
+		return verdict_await(&setup->local, VERDICT_SETTLED);
+	if (standby_give_votes(setup))
+		print_connection_settings(addresses, NULL, NULL, NULL, true);
+	return verdict_await(&setup->member, VERDICT_SETTLED);
 }
 
-static enum exit_status join_new_server(struct setup *setup, const char *database)
+static const char *describe_steps(struct setup *setup, const struct node_spec *node, bool replaces)
 {
-	struct node_spec node = describe_new_node(setup, database);
+	return keep_format(
+		"%s\n%s node %s, at \"%s\"\nlist all members in the join file%s",
+		node->is_physical ? "replace all databases and roles of this server with a copy of the primary's"
+						  : "create the extension",
+		replaces ? "replace the cluster's lost" : "join the cluster as", node->id,
+		address_text(node->address),
+		member_would_form_cluster(setup) ? "\nset paxoskv.join on the first node, for its next restart" : "");
+}
+
+static enum exit_status join_new_server(struct setup *setup, struct node_spec node)
+{
 	const char *address = address_text(node.address);
 	const char *lost_id = find_lost_member(setup, address);
 	bool replaces = lost_id[0] != '\0';
@@ -388,19 +361,13 @@ static enum exit_status join_new_server(struct setup *setup, const char *databas
 	check_majority(setup);
 	node.id = replaces ? lost_id : choose_id(setup, address);
 	node.members = check_members(setup, node.address);
+	if (node.is_physical)
+		standby_check(setup, &node);
+	else
+		warn_about_roles(setup);
 	make_plan(setup, &node);
 	network_check_own(setup, node.address);
-	warn_about_settings(setup);
-	warn_about_custom_settings(setup);
-	warn_about_roles(setup);
-	if (!plan_confirm(setup,
-					  keep_format("create the extension\n%s node %s, at \"%s\"%s",
-								  replaces ? "replace the cluster's lost" : "join the cluster as", node.id,
-								  address,
-								  member_would_form_cluster(setup)
-									  ? "\nset paxoskv.join on the first node, for its next restart"
-									  : ""),
-					  true))
+	if (!plan_confirm(setup, describe_steps(setup, &node, replaces), true))
 		return EXIT_DONE;
 	while (!replaces && !reserve_id(setup, node.id, address))
 	{
@@ -411,15 +378,16 @@ static enum exit_status join_new_server(struct setup *setup, const char *databas
 	plan_apply(setup);
 	configuration_finish(setup, &node, setup->member.schema);
 	network_check_sql_port(setup, node.address.host);
-	await_contact(setup);
-	return admit(setup, node.id, address, replaces);
+	if (!node.is_physical)
+		await_contact(setup);
+	return admit(setup, &node, replaces);
 }
 
 static enum exit_status join(struct setup *setup)
 {
+	struct node_spec node;
 	const char *database;
-	const char *id;
-	const char *address;
+	bool is_physical;
 
 	join_file_read(setup, setup->arguments->words[0]);
 	database = connection_setting(&setup->member, "dbname");
@@ -427,18 +395,30 @@ static enum exit_status join(struct setup *setup)
 	local_open(setup);
 	connect_to_member(setup);
 	check_versions(setup);
-	if ((id = find_membership(setup, database))[0] == '\0')
-		return join_new_server(setup, database);
-	address = sql_value(&setup->member, "SELECT address FROM paxoskv.nodes WHERE node_id = $1::int", id);
-	configuration_plan_clients(setup, database);
+	if ((is_physical = strcmp(sql_setting(&setup->member, "paxoskv.physical"), "on") == 0))
+	{
+		check_majority(setup);
+		standby_connect_to_primary(setup, &setup->member, connection_setting(&setup->member, "password"));
+	}
+	else if (setup->arguments->option[OPTION_DISCARD_OLD] != NULL)
+		setup_fail("--discard-old is only for a cluster in physical mode");
+	else
+		local_refuse_standby(setup);
+	node = describe_new_node(setup, database, is_physical);
+	node.id = is_physical ? standby_find_membership(setup, &node) : find_membership(setup, database);
+	if (node.id[0] == '\0')
+		return join_new_server(setup, node);
+	node.address = address_parse(
+		sql_value(&setup->member, "SELECT address FROM paxoskv.nodes WHERE node_id = $1::int", node.id));
+	rules_plan_clients(setup, &node);
 	if (!plan_confirm(
 			setup,
 			keep_format("check this server, which has already joined as node %s and keeps its address \"%s\"",
-						id, address),
+						node.id, address_text(node.address)),
 			false))
 		return EXIT_DONE;
 	plan_apply(setup);
-	return admit(setup, id, address, false);
+	return admit(setup, &node, false);
 }
 
 enum exit_status run_join(struct session *session, const struct arguments *arguments)

@@ -1,7 +1,7 @@
 /*
  * join_file.c - writes and reads the file with which a server joins.  docs/internals/paxosctl.md describes its format.
  *
- * It has only a member's address and the administrator's login.  Everything else is fetched from that member, so the file does not go
+ * It has only the members' addresses and the administrator's login.  Everything else is fetched from a member, so the file does not go
  * stale when the secret or the CA changes.
  */
 #include <stdlib.h>
@@ -13,17 +13,17 @@
 
 #define MAGIC "# paxoskv join file, format "
 #define FORMAT 1
-#define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 
 /* Returns 0 if the text is not that of a join file. */
 static int format_of(const char *text)
 {
-	text += strspn(text, BYTE_ORDER_MARK " \t\r\n");
-	return strncmp(text, MAGIC, strlen(MAGIC)) == 0 ? atoi(text + strlen(MAGIC)) : 0;
+	const char *magic = strstr(text, MAGIC);
+
+	return magic != NULL ? atoi(magic + strlen(MAGIC)) : 0;
 }
 
-void prepare_admin_login(struct connection *connection, struct address address, const char *database,
-						 const char *password)
+static void prepare_login(struct connection *connection, const char *addresses, const char *database,
+						  const char *password)
 {
 	struct connection model = {.connect_ms = NEVER};
 
@@ -36,11 +36,38 @@ void prepare_admin_login(struct connection *connection, struct address address, 
 	connection_set(&model, "sslmode", "require");
 	connection_set(&model, "channel_binding", "require");
 	connection_set(&model, "gssencmode", "disable");
-	(void) connection_to_addresses(connection, &model, address_text(address_parse(address_text(address))));
+	(void) connection_to_addresses(connection, &model, addresses);
 	connection->lifts_transaction_timeout = true;
 }
 
+void prepare_admin_login(struct connection *connection, struct address address, const char *database,
+						 const char *password)
+{
+	connection_free(connection);
+	prepare_login(connection, address_text(address_parse(address_text(address))), database, password);
+}
+
+/* Until a node has published its address, this assumes that all use the same port. */
+const char *list_sql_addresses(struct connection *member)
+{
+	return sql_value(
+		member,
+		"SELECT string_agg(address, ',' ORDER BY id) FROM (SELECT min(node_id) AS id, "
+		"coalesce(nullif(split_part(value, E'\\n', 1), ''),"
+		" regexp_replace(n.address, '\\d+$', current_setting('port'))) AS address FROM paxoskv.nodes AS n"
+		" LEFT JOIN paxoskv.kv ON partition = 'paxoskv:cluster' AND key = 'primary/node/' || node_id"
+		" WHERE state <> 'leaving' GROUP BY 2) AS members");
+}
+
 /* ---------------------------------------------------------------- writing */
+
+bool join_file_is_writable(const char *path)
+{
+	struct stat status;
+
+	return lstat(path, &status) == 0 && S_ISREG(status.st_mode) && eaccess(path, W_OK) == 0 &&
+		   eaccess(directory_of(path), W_OK) == 0;
+}
 
 void join_file_check_path(const char *path)
 {
@@ -71,18 +98,31 @@ void join_file_check_login(struct setup *setup, struct address sql_address, cons
 				   trouble, local_credential(setup, "password"));
 }
 
-void join_file_write(const char *path, struct address sql_address, const char *database, const char *password)
+/* With the option, a secondary's session is read-only as a standby's is, so that libpq can tell it from the primary's. */
+void join_file_write(const char *path, const char *addresses, const char *database, const char *password)
 {
 	const char *user = getenv("SUDO_UID");
 	const char *group = getenv("SUDO_GID");
+	const char *hosts = "";
+	const char *ports = "";
+	const char *login;
 
+	for (const char *item; (item = next_item(&addresses, ',')) != NULL;)
+	{
+		hosts = keep_format("%s,%s", hosts, address_parse(item).host);
+		ports = keep_format("%s,%s", ports, address_parse(item).port);
+	}
+	login = keep_format("host=%s\nport=%s\ndbname=%s\nuser=" DBA_ROLE "\npassword=%s\nsslmode=require\n"
+						"channel_binding=require\nconnect_timeout=5\n",
+						hosts + 1, ports + 1, database, password);
 	local_act_as_caller(true);
-	write_file(path,
-			   keep_format(MAGIC "%d\n# Keep it secret: it grants superuser access to the "
-								 "cluster.\n[paxoskv]\nhost=%s\nport=%s\ndbname=%s\nuser=" DBA_ROLE
-								 "\npassword=%s\nsslmode=require\nchannel_binding=require\n",
-						   FORMAT, sql_address.host, sql_address.port, database, password),
-			   0600);
+	write_file(
+		path,
+		keep_format(MAGIC
+					"%d\n# Keep it secret: it grants superuser access to the cluster.\n[paxoskv]\n%s\n"
+					"[paxoskv_primary]\n%starget_session_attrs=read-write\noptions=-c paxoskv.relay=off\n",
+					FORMAT, login, login),
+		0600);
 	/* Whoever has used sudo must be able to copy the file. */
 	if (getuid() == 0 && user != NULL && group != NULL)
 		setup_check(lchown(path, (uid_t) atol(user), (gid_t) atol(group)) == 0, "change the owner of", path);
@@ -102,7 +142,9 @@ static const char *find_field(const char *path, const char *text, const char *na
 void join_file_read(struct setup *setup, const char *path)
 {
 	const char *text = read_required_file(path);
-	struct address address;
+	const char *addresses = "";
+	const char *hosts;
+	const char *ports;
 
 	if (format_of(text) == 0)
 		setup_fail("\"%s\" is not a join file\nHINT:  \"paxosctl init FILE\" writes one, on any member.",
@@ -111,7 +153,15 @@ void join_file_read(struct setup *setup, const char *path)
 		setup_fail("join file \"%s\" is from another version of paxoskv\nHINT:  Install the same version on "
 				   "all servers.",
 				   path);
-	address = (struct address){find_field(path, text, "host"), find_field(path, text, "port")};
-	prepare_admin_login(&setup->member, address, find_field(path, text, "dbname"),
-						find_field(path, text, "password"));
+	hosts = find_field(path, text, "host");
+	ports = find_field(path, text, "port");
+	for (const char *host, *port = NULL; (host = next_item(&hosts, ',')) != NULL;)
+	{
+		/* As in libpq, one port can stand for all. */
+		port = ports[0] != '\0' ? next_item(&ports, ',') : port;
+		addresses = keep_format("%s,%s", addresses,
+								address_text(address_parse(address_text((struct address){host, port}))));
+	}
+	prepare_login(&setup->member, addresses + 1, find_field(path, text, "dbname"),
+				  find_field(path, text, "password"));
 }

@@ -1,7 +1,7 @@
 /*
  * plan.c - collects the changes to the local server, shows them, and makes them.
  *
- * Configuration files only gain lines.  If the server rejects them or does not start, the old files are put back.
+ * If the server rejects the new files or does not start, the old files are put back.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -50,42 +50,82 @@ bool plan_credential(struct setup *setup, const char *name, const char *text, mo
 	return true;
 }
 
-/* A symbolic link stays in place, and its target is changed. */
+/* A symbolic link stays in place, and its target is changed.  A new file is not for everyone, since settings can be secrets. */
 static struct file_change *find_configuration(struct plan *plan, const char *name)
 {
-	const char *path = keep_text(realpath(name, NULL));
-	struct file_change *change;
+	const char *target = keep_text(realpath(name, NULL));
+	struct file_change *change = find_change(plan, target != NULL ? target : name);
 	struct stat status;
 
-	if (path == NULL || stat(path, &status) != 0 || eaccess(path, W_OK) != 0 ||
-		eaccess(directory_of(path), W_OK) != 0)
-		setup_fail("the server's user cannot replace \"%s\": %s\nHINT:  If another tool manages that file, "
-				   "see \"Manual configuration\" in the manual.",
-				   name, strerror(errno));
-	change = find_change(plan, path);
-	if (change->added == NULL)
+	if (change->shown == NULL)
 	{
-		change->new_text = change->old_text = read_required_file(path);
-		change->added = "";
-		change->mode = status.st_mode & 0777;
+		change->new_text = change->old_text;
+		change->shown = "";
+		change->mode = stat(change->path, &status) == 0 ? status.st_mode & 0777 : 0640;
 	}
 	return change;
+}
+
+static bool is_changed(const struct file_change *change)
+{
+	return change->new_text != change->old_text;
+}
+
+const char *plan_text(struct setup *setup, const char *path)
+{
+	const char *text = find_configuration(&setup->plan, path)->new_text;
+
+	return text != NULL ? text : "";
+}
+
+void plan_splice(struct setup *setup, const char *path, const char *start, const char *end, const char *lines)
+{
+	struct file_change *change = find_configuration(&setup->plan, path);
+	int length = change->new_text != NULL ? (int) (start - change->new_text) : 0;
+
+	if ((change->old_text != NULL && eaccess(change->path, W_OK) != 0) ||
+		eaccess(directory_of(change->path), W_OK) != 0)
+		setup_fail("the server's user cannot replace \"%s\": %s\nHINT:  If another tool manages that file, "
+				   "see \"Manual configuration\" in the manual.",
+				   path, strerror(errno));
+	change->new_text = keep_format("%.*s%s%s%s", length, start - length,
+								   length > 0 && start[-1] != '\n' ? "\n" : "", lines, end);
+}
+
+void plan_show_line(struct setup *setup, const char *path, char sign, const char *line)
+{
+	struct file_change *change = find_configuration(&setup->plan, path);
+
+	change->shown = keep_format("%s\n      %c %s", change->shown, sign, line);
 }
 
 void plan_line(struct setup *setup, const char *path, const char *line,
 			   size_t (*find_offset)(const char *text))
 {
-	struct file_change *change = find_configuration(&setup->plan, path);
-	const char *shown = keep_format("\n      %s", line);
-	const char *text = change->new_text;
-	int place = (int) find_offset(text);
-	bool lacks_newline = place > 0 && text[place - 1] != '\n';
+	const char *text = plan_text(setup, path);
 
-	if (strstr(change->added, shown) != NULL)
-		return;
-	change->added = keep_format("%s%s", change->added, shown);
-	change->new_text = keep_format("%.*s%s%s\t# added by paxosctl\n%s", place, text,
-								   lacks_newline ? "\n" : "", line, text + place);
+	text += find_offset(text);
+	plan_show_line(setup, path, '+', line);
+	plan_splice(setup, path, text, text, keep_format("%s" ADDED_MARK "\n", line));
+}
+
+void plan_signal(struct setup *setup, const char *name)
+{
+	struct file_change *change = find_configuration(&setup->plan, local_path(setup, name));
+
+	if (change->new_text == NULL)
+		change->new_text = "";
+}
+
+void plan_removal(struct setup *setup, const char *path)
+{
+	find_configuration(&setup->plan, path)->new_text = NULL;
+}
+
+void plan_restart(struct setup *setup)
+{
+	if (setup->plan.restart_command == NULL)
+		setup->plan.restart_command = local_find_restart_command(setup);
 }
 
 /* ---------------------------------------------------------------- showing */
@@ -98,13 +138,17 @@ static void show(const struct setup *setup)
 	for (int i = 0; i < plan->n_statements; i++)
 		setup_print("  - %s", plan->descriptions[i]);
 	for (int i = 0; i < plan->n_files; i++)
-		if (plan->files[i].added == NULL)
+		if (plan->files[i].shown == NULL)
 			credentials = keep_format("%s %s", credentials, basename(plan->files[i].path));
 	if (credentials[0] != '\0')
 		setup_print("  - write these files in %s:%s", local_credential(setup, ""), credentials);
-	for (int i = 0; i < plan->n_files; i++)
-		if (plan->files[i].added != NULL)
-			setup_print("  - add to %s:%s", plan->files[i].path, plan->files[i].added);
+	for (const struct file_change *file = plan->files; file < plan->files + plan->n_files; file++)
+		if (file->shown != NULL && is_changed(file))
+			setup_print("  - %s %s%s",
+						file->new_text == NULL   ? "delete"
+						: file->old_text == NULL ? "create"
+												 : "edit",
+						file->path, file->new_text != NULL ? file->shown : "");
 	if (plan->restart_command != NULL)
 		setup_print("  - restart PostgreSQL, which ends all its sessions: %s", plan->restart_command);
 }
@@ -132,7 +176,9 @@ bool plan_confirm(struct setup *setup, const char *last_steps, bool must_ask)
 	show(setup);
 	for (const char *step; (step = next_item(&last_steps, '\n')) != NULL;)
 		setup_print("  - %s", step);
-	must_ask |= plan->n_statements > 0 || plan->n_files > 0 || plan->restart_command != NULL;
+	must_ask |= plan->n_statements > 0 || plan->restart_command != NULL;
+	for (int i = 0; i < plan->n_files; i++)
+		must_ask |= is_changed(&plan->files[i]);
 	if (!is_dry && must_ask && setup->arguments->option[OPTION_YES] == NULL &&
 		!user_agrees(plan->restart_command != NULL ? "Make these changes, and restart PostgreSQL?"
 												   : "Make these changes?"))
@@ -174,11 +220,19 @@ static void check_unchanged(const struct plan *plan)
 			setup_fail("file \"%s\" has changed in the meantime", plan->files[i].path);
 }
 
-static void restore_files(const struct plan *plan)
+/* Files are deleted last, when no other names them any more.  New credentials stay for the next attempt. */
+static void write_files(const struct plan *plan, bool restores)
 {
-	for (int i = 0; i < plan->n_files; i++)
-		if (plan->files[i].old_text != NULL)
-			write_file(plan->files[i].path, plan->files[i].old_text, plan->files[i].mode);
+	for (int deletes = 0; deletes <= 1; deletes++)
+		for (const struct file_change *file = plan->files; file < plan->files + plan->n_files; file++)
+		{
+			const char *text = restores ? file->old_text : file->new_text;
+
+			if (is_changed(file) && !deletes && text != NULL)
+				write_file(file->path, text, file->mode);
+			else if (is_changed(file) && deletes && text == NULL && file->shown != NULL)
+				setup_check(unlink(file->path) == 0 || errno == ENOENT, "delete", file->path);
+		}
 }
 
 /* A reload would only log the error, and the server would fail at its next start. */
@@ -188,10 +242,10 @@ static void check_written_files(struct setup *setup)
 
 	if (error[0] == '\0')
 		return;
-	restore_files(&setup->plan);
+	write_files(&setup->plan, true);
 	setup_fail("the new configuration would have an error in %s\n"
 			   "DETAIL:  The previous files have been restored.\n"
-			   "HINT:  Add the lines shown above to that file yourself.",
+			   "HINT:  Provide what that line needs, or make the changes shown above yourself.",
 			   error);
 }
 
@@ -202,7 +256,7 @@ static void restart(struct setup *setup)
 	if (local_restart(setup))
 		return;
 	complain("the server did not start; restoring its previous configuration");
-	restore_files(&setup->plan);
+	write_files(&setup->plan, true);
 	setup_fail("%s\nHINT:  Its log has the reason.",
 			   local_restart(setup) ? "the server is running again, without the new configuration"
 									: "the server does not start with that either, and is down");
@@ -221,11 +275,12 @@ void plan_apply(struct setup *setup)
 	}
 	for (int i = 0; i < plan->n_files; i++)
 	{
-		setup_check(plan->files[i].added != NULL || mkdir(credentials, 0755) == 0 || errno == EEXIST,
+		setup_check(plan->files[i].shown != NULL || mkdir(credentials, 0755) == 0 || errno == EEXIST,
 					"create directory", credentials);
-		write_file(plan->files[i].path, plan->files[i].new_text, plan->files[i].mode);
-		setup_note_change();
+		if (is_changed(&plan->files[i]))
+			setup_note_change();
 	}
+	write_files(plan, false);
 	check_written_files(setup);
 	/* An interrupted run may have written its files without a reload. */
 	if (plan->restart_command == NULL)

@@ -43,6 +43,7 @@ enum exit_status setup_run(struct session *session, const struct arguments *argu
 	interrupt_on_termination(false);
 	PQfinish(run.setup.local.server);
 	connection_free(&run.setup.member);
+	PQfinish(run.setup.watcher.server);
 	if (run.setup.lock > 0)
 		close(run.setup.lock);
 	for (size_t i = 0; i < run.n_results; i++)
@@ -241,6 +242,18 @@ bool sql_try_execute(struct connection *connection, const char *text)
 const char *sql_setting(struct connection *connection, const char *name)
 {
 	return sql_value(connection, "SELECT current_setting($1, true)", name);
+}
+
+/* Files are read as bytea, because their comments need not be valid UTF8. */
+const char *sql_read_file(struct connection *connection, const char *path)
+{
+	const char *value = sql_value(connection, "SELECT pg_read_binary_file($1)", path);
+	size_t length;
+	char *bytes = require_memory(PQunescapeBytea((const unsigned char *) value, &length));
+	const char *text = keep_text(copy_bytes(bytes, length));
+
+	PQfreemem(bytes);
+	return text;
 }
 
 const char *sql_password(struct connection *connection, const char *password)

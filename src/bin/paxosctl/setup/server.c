@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "child.h"
+#include "say.h"
 #include "setup.h"
 
 #define SERVER_USER "postgres"
@@ -107,9 +108,6 @@ static void check_server(struct setup *setup)
 			"paxoskv " VERSION " is not installed for this server, which runs PostgreSQL %d%s%s\nHINT:  "
 			"Install the same version of the extension and of paxosctl.",
 			PQserverVersion(local->server) / 10000, version[0] != '\0' ? " and has paxoskv " : "", version);
-	if (sql_is_true(local, "SELECT pg_is_in_recovery()"))
-		setup_fail(
-			"this server is a standby\nHINT:  Run \"init\" on its primary, and \"join\" on empty servers.");
 	if (error[0] != '\0')
 		setup_fail("the server's configuration has an error in %s\nHINT:  Correct it first, or the server "
 				   "could not be restarted.",
@@ -138,11 +136,50 @@ void local_open(struct setup *setup)
 
 /* ---------------------------------------------------------------- its state */
 
+bool local_has_file(const struct setup *setup, const char *name)
+{
+	return eaccess(local_path(setup, name), F_OK) == 0;
+}
+
 bool local_is_preloaded(struct setup *setup)
 {
-	return sql_is_true(
-		&setup->local,
-		"SELECT true FROM pg_settings WHERE name = 'paxoskv.node_id' AND context = 'postmaster'");
+	return !local_has_file(setup, RESTORED_FILE) &&
+		   sql_is_true(
+			   &setup->local,
+			   "SELECT true FROM pg_settings WHERE name = 'paxoskv.node_id' AND context = 'postmaster'");
+}
+
+bool local_runs_physical_mode(struct setup *setup)
+{
+	return local_is_preloaded(setup) && strcmp(sql_setting(&setup->local, "paxoskv.physical"), "on") == 0;
+}
+
+bool local_is_standby(struct setup *setup)
+{
+	return sql_is_true(&setup->local, "SELECT pg_is_in_recovery()");
+}
+
+void local_refuse_standby(struct setup *setup)
+{
+	if (local_is_standby(setup))
+		setup_fail(
+			"this server is a standby\nHINT:  Run \"init\" on its primary, and \"join\" on empty servers.");
+}
+
+/* By default, a recovery pauses at its target. */
+void local_plan_end_of_recovery(struct setup *setup)
+{
+	static const char is_replaying[] =
+		"SELECT CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state() <> 'paused' END";
+
+	if (sql_is_true(&setup->local, is_replaying))
+		remark("waiting for the recovery to reach its target");
+	while (sql_is_true(&setup->local, is_replaying))
+		setup_pause();
+	if (local_is_standby(setup))
+		plan_statement(setup, PROMOTE,
+					   keep_format("end the recovery, after the last commit at %s",
+								   sql_value(&setup->local, "SELECT pg_last_xact_replay_timestamp()")));
 }
 
 bool local_has_extension(struct setup *setup)
@@ -174,9 +211,27 @@ bool local_enter_database(struct setup *setup, const char *database)
 
 	if (strcmp(current, database) != 0 && runs_in_database(setup, current))
 		setup_fail("paxoskv is already running on this server, in database \"%s\"\nHINT:  To use database "
-				   "\"%s\" instead, first see \"Uninstalling\" in the manual.",
+				   "\"%s\" instead, first see \"Leaving\" in the manual.",
 				   current, database);
 	return runs_in_database(setup, database) && strcmp(current, database) == 0;
+}
+
+const char *local_find_object(struct setup *setup)
+{
+	static const char first_object[] =
+		"SELECT pg_describe_object(classid, objid, 0) FROM pg_depend AS d JOIN pg_namespace AS n ON "
+		"(n.tableoid, n.oid) = (refclassid, refobjid)"
+		" WHERE nspname !~ '^(pg_|information_schema$|paxoskv$)' AND deptype = 'n' AND objid NOT IN (SELECT "
+		"oid FROM pg_extension WHERE extname = 'paxoskv')"
+		" AND NOT EXISTS (SELECT FROM pg_depend AS e WHERE (e.classid, e.objid, e.deptype) = (d.classid, "
+		"d.objid, 'e')) ORDER BY objid LIMIT 1";
+	const char *object = sql_value(&setup->local, first_object);
+
+	if (object[0] == '\0')
+		object = sql_value(&setup->local, "SELECT 'large objects' FROM pg_largeobject_metadata LIMIT 1");
+	if (object[0] == '\0' && setup->local.version[0] != '\0')
+		object = sql_value(&setup->local, "SELECT 'keys' FROM paxoskv.kv LIMIT 1");
+	return object;
 }
 
 const char *local_configured(struct setup *setup, const char *name)
@@ -281,7 +336,7 @@ static const char *pg_ctl_command(struct setup *setup, int pid)
 }
 
 /* Only a restart shows whether such a value is valid, and restoring our own changes would not bring the server back. */
-static void check_pending_settings(struct setup *setup)
+void local_check_pending_settings(struct setup *setup)
 {
 	static const char text[] =
 		"SELECT string_agg(s.name, ', ') FROM pg_file_settings AS f JOIN pg_settings AS s"
@@ -297,15 +352,15 @@ static void check_pending_settings(struct setup *setup)
 }
 
 /* With a search path of the user's, only the server can tell where a library is. */
-static void check_libraries(struct setup *setup)
+void local_check_libraries(struct setup *setup, const char *libraries)
 {
 	static const char text[] =
 		"SELECT library FROM string_to_table($1, ',') AS item, btrim(item, E' \\t\"') AS library, pg_config,"
 		" regexp_replace(library, '^([$]libdir/|(?!.*/))', setting || '/') AS path"
 		" WHERE name = 'PKGLIBDIR' AND $2 = '$libdir'"
 		" AND pg_stat_file(path, true) IS NULL AND pg_stat_file(path || '.so', true) IS NULL";
-	const char *missing = sql_value(&setup->local, text, local_configured(setup, "shared_preload_libraries"),
-									local_configured(setup, "dynamic_library_path"));
+	const char *missing =
+		sql_value(&setup->local, text, libraries, local_configured(setup, "dynamic_library_path"));
 
 	if (missing[0] != '\0')
 		setup_fail("the server could not be restarted, because library \"%s\" is missing\n"
@@ -324,10 +379,8 @@ static void check_ssl_file(struct setup *setup, const char *setting)
 				   name, strerror(errno), setting);
 }
 
-void local_check_restart(struct setup *setup)
+void local_check_ssl_files(struct setup *setup)
 {
-	check_pending_settings(setup);
-	check_libraries(setup);
 	if (!sql_is_true(&setup->local, "SELECT $1::boolean", local_configured(setup, "ssl")))
 		return;
 	check_ssl_file(setup, "ssl_cert_file");

@@ -1,11 +1,14 @@
 /*
- * setup.h - the parts of "paxosctl init", "join" and "replicate --role".
+ * setup.h - the parts of "paxosctl init", "join", "replicate --role", "renew" and "leave".
  *
  * Each command first checks what it can, and collects its changes in a plan.  A plan has only what is still missing, so repeating a
  * command resumes it.  From the top down, a file calls only those below it:
  *
- *	 init.c, join.c, application.c	the commands
- *	 configuration.c				a node's settings, roles and lines of pg_hba.conf
+ *	 init.c, join.c, application.c	the commands,
+ *	 renew.c, leave.c				likewise
+ *	 standby.c						joining in physical mode
+ *	 configuration.c				all that makes a server a node
+ *	 settings.c, rules.c			its settings, and its lines of pg_hba.conf
  *	 connection_strings.c			what an application needs to connect
  *	 certificates.c					its CA, certificate and key
  *	 join_file.c					the file that "init" writes for "join"
@@ -23,6 +26,7 @@
 #include <sys/types.h>
 
 #include "ask.h"
+#include "base/physical_files.h"
 #include "base/role_names.h"
 #include "session.h"
 
@@ -40,6 +44,10 @@
 /* Expressions on row "r" of pg_hba_file_rules.  From PostgreSQL 16 on, a rule can be in an included file. */
 #define RULE_FILE "coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file'))"
 #define RULE_PLACE "format('line %s of \"%s\"', line_number, " RULE_FILE ")"
+#define IS_REMOTE_RULE "(address !~ '^(127[.][0-9.]*|::1|localhost|samehost)$' OR netmask !~ '^(255|ffff)')"
+#define ADDED_MARK "\t# added by paxosctl"
+#define AUTOMATIC_FILE "postgresql.auto.conf"
+#define PROMOTE "SELECT pg_promote(true, 86400)"
 /* These override what a database's owner may have set with ALTER DATABASE. */
 #define SESSION_OPTIONS                                                                                      \
 	"-c search_path=pg_catalog,pg_temp -c paxoskv.relay=off -c default_transaction_read_only=off -c "        \
@@ -49,15 +57,15 @@
 /* A user's event trigger may depend on another search path, or change the owner or privileges of each new table, including ours. */
 #define WITHOUT_EVENT_TRIGGERS "session_replication_role = replica"
 
-#define PLAN_FILES_MAX 12
-#define PLAN_STATEMENTS_MAX 4
+#define PLAN_FILES_MAX 64
+#define PLAN_STATEMENTS_MAX 6
 
 struct file_change
 {
 	const char *path;
 	const char *old_text; /* NULL if the file does not exist */
-	const char *new_text;
-	const char *added; /* the lines to show; NULL for a credential */
+	const char *new_text; /* likewise; the same pointer if the file does not change */
+	const char *shown;    /* the lines to show; NULL for a credential */
 	mode_t mode;
 };
 
@@ -90,7 +98,9 @@ struct node_spec
 	const char *secret;         /* NULL keeps the configured file */
 	const char *ca_certificate; /* PEM, or NULL if there is no CA yet */
 	const char *ca_key;         /* PEM, or NULL if the CA is the user's */
-	const char *hba_text;       /* a member's pg_hba.conf and the files that it includes, or NULL */
+	const PGresult *settings;   /* the names and values that a member has, or NULL */
+	bool is_physical;
+	bool forgets_cluster; /* it may have the log of an earlier one */
 };
 
 struct tls_files
@@ -105,11 +115,14 @@ struct setup
 	const struct arguments *arguments;
 	struct session *session;
 	struct connection local;
-	struct connection member; /* the node that the join file names */
+	struct connection member;  /* a node that the join file names, or in physical mode the primary */
+	struct connection watcher; /* a second connection to that node */
 	const char *config_file;
 	const char *data_directory;
 	int lock; /* a descriptor of the data directory, or 0 */
 	bool restarts_as_root;
+	bool is_renewing;
+	bool is_leaving;
 	struct plan plan;
 };
 
@@ -152,6 +165,7 @@ const char *first_value(const PGresult *rows);
 void sql_execute(struct connection *connection, const char *text);
 bool sql_try_execute(struct connection *connection, const char *text);
 const char *sql_setting(struct connection *connection, const char *name);
+const char *sql_read_file(struct connection *connection, const char *path);
 /* Returns a literal with the password's verifier, so that the password cannot reach the server log. */
 const char *sql_password(struct connection *connection, const char *password);
 
@@ -164,7 +178,17 @@ void local_act_as_caller(bool as_caller);
 void local_use_database(struct setup *setup, const char *database);
 /* Uses the database that is to be replicated if it exists, and returns whether paxoskv is running in it. */
 bool local_enter_database(struct setup *setup, const char *database);
+/* The name is relative to the data directory. */
+bool local_has_file(const struct setup *setup, const char *name);
+/* False if paxoskv is inactive after a restore. */
 bool local_is_preloaded(struct setup *setup);
+bool local_runs_physical_mode(struct setup *setup);
+bool local_is_standby(struct setup *setup);
+void local_refuse_standby(struct setup *setup);
+/* Waits until an archive recovery has reached its target. */
+void local_plan_end_of_recovery(struct setup *setup);
+/* Describes an object of the current database that a new one would not have, or returns "". */
+const char *local_find_object(struct setup *setup);
 /* Whether paxoskv is preloaded, and the current database has the extension. */
 bool local_has_extension(struct setup *setup);
 /* Fails unless the server, which messages call "place", has the files of these extensions.  Each row has a name and a version. */
@@ -176,8 +200,10 @@ const char *local_credential(const struct setup *setup, const char *name);
 const char *local_path(const struct setup *setup, const char *name);
 /* Describes a line of the configuration files with which the server could not start, or returns "". */
 const char *local_find_broken_line(struct setup *setup);
-/* Fails if the server might not start with the configuration that it has now. */
-void local_check_restart(struct setup *setup);
+/* These fail if the server might not start again. */
+void local_check_pending_settings(struct setup *setup);
+void local_check_libraries(struct setup *setup, const char *libraries);
+void local_check_ssl_files(struct setup *setup);
 const char *local_find_restart_command(struct setup *setup);
 /* Returns whether the server is running afterwards. */
 bool local_restart(struct setup *setup);
@@ -186,6 +212,17 @@ bool local_restart(struct setup *setup);
 void plan_statement(struct setup *setup, const char *text, const char *description);
 /* Returns false if the file already has that text. */
 bool plan_credential(struct setup *setup, const char *name, const char *text, mode_t mode);
+/* Returns a configuration file as planned so far; "" if it does not exist. */
+const char *plan_text(struct setup *setup, const char *path);
+/* Replaces a part of that text, which begins with a line. */
+void plan_splice(struct setup *setup, const char *path, const char *start, const char *end,
+				 const char *lines);
+/* The sign is + or -. */
+void plan_show_line(struct setup *setup, const char *path, char sign, const char *line);
+/* Creates an empty file in the data directory. */
+void plan_signal(struct setup *setup, const char *name);
+void plan_removal(struct setup *setup, const char *path);
+void plan_restart(struct setup *setup);
 /* Adds a line at the offset that find_offset() returns for the file's text; strlen appends it. */
 void plan_line(struct setup *setup, const char *path, const char *line,
 			   size_t (*find_offset)(const char *text));
@@ -218,16 +255,18 @@ void network_check_own(struct setup *setup, struct address address);
 void network_check_sql_port(struct setup *setup, const char *host);
 
 /* join_file.c */
+bool join_file_is_writable(const char *path);
 void join_file_check_path(const char *path);
 /* Fails if the server rejects the password.  Uses setup->member. */
 void join_file_check_login(struct setup *setup, struct address sql_address, const char *database,
 						   const char *password);
-void join_file_write(const char *path, struct address sql_address, const char *database,
-					 const char *password);
+/* Returns HOST:PORT,HOST:PORT for all members. */
+const char *list_sql_addresses(struct connection *member);
+void join_file_write(const char *path, const char *addresses, const char *database, const char *password);
 /* Prepares setup->member. */
 void join_file_read(struct setup *setup, const char *path);
 
-/* Makes an unopened connection to a member, as DBA_ROLE.  Release it with connection_free(). */
+/* Makes an unopened connection to a member, as DBA_ROLE, in place of the one that was there. */
 void prepare_admin_login(struct connection *connection, struct address address, const char *database,
 						 const char *password);
 
@@ -241,11 +280,41 @@ void print_connection_settings(const char *hosts, const char *database, const ch
 
 /* certificates.c */
 struct tls_files certificates_plan(struct setup *setup, const struct node_spec *node);
+/* Returns the day on which the certificate in that file expires. */
+const char *certificate_end(const char *path);
+
+/* settings.c */
+/* Returns those that a joining server copies. */
+const PGresult *settings_read_members(struct setup *setup, bool is_physical);
+void settings_plan_copies(struct setup *setup, const struct node_spec *node);
+void settings_plan_node(struct setup *setup, const struct node_spec *node);
+void settings_plan_tls(struct setup *setup, struct tls_files files);
+void settings_plan_leaving(struct setup *setup);
+/* A closed server accepts no TCP connections. */
+void settings_plan_closed(struct setup *setup, bool is_closed);
+
+/* rules.c */
+void rules_plan(struct setup *setup, const struct node_spec *node);
+/* Plans only the lines for --clients. */
+void rules_plan_clients(struct setup *setup, const struct node_spec *node);
+void rules_plan_leaving(struct setup *setup);
+/* Warns about lines that take precedence over those for APPLICATION_ROLE. */
+void rules_warn_about_order(struct setup *setup, const char *database);
+
+/* standby.c */
+/* Unless that node is the primary itself, connects setup->member to the one that it follows. */
+void standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password);
+/* Returns this server's node ID if the cluster has admitted it, or "". */
+const char *standby_find_membership(struct setup *setup, const struct node_spec *node);
+/* Fails unless the server can take a copy of the primary, and may lose its data. */
+void standby_check(struct setup *setup, struct node_spec *node);
+/* Runs the call, which takes the node's ID and address, and shows the progress until the node streams. */
+void standby_admit(struct setup *setup, const struct node_spec *node, const char *call);
+/* Makes replicas vote if that gives three voters.  Returns whether there are that many. */
+bool standby_give_votes(struct setup *setup);
 
 /* configuration.c */
 void configuration_plan(struct setup *setup, const struct node_spec *node);
-/* Plans only the lines of pg_hba.conf for --clients. */
-void configuration_plan_clients(struct setup *setup, const char *database);
 /* Checks that the restart has had its effect, and creates the extension. */
 void configuration_finish(struct setup *setup, const struct node_spec *node, const char *schema);
 

@@ -1,0 +1,251 @@
+/*
+ * leave.c - "paxosctl leave" turns the local node back into a plain server.
+ *
+ * Applications may go on listing all servers, so only one may stay open to them.  With --keep that is this one, which first takes over as
+ * the primary and removes all other nodes.  The extension stays, because it has the keys.
+ */
+#include <string.h>
+
+#include "command.h"
+#include "say.h"
+#include "setup.h"
+
+#define REMOVAL_MS 120000
+
+struct departure
+{
+	bool keeps;
+	bool is_forced;
+	bool is_physical;
+	bool tells_cluster; /* the node is a member, and reaches a majority */
+	const char *id;
+	const char *log_directory;
+};
+
+/* ---------------------------------------------------------------- checking */
+
+static void check_keeping(struct setup *setup, const struct departure *departure)
+{
+	if (departure->is_forced)
+		return;
+	if (sql_is_true(&setup->local,
+					"SELECT state IN ('active', 'leaving') AND shards > 1 FROM paxoskv.stat_shard"))
+		setup_fail("this cluster is one of several shards\nHINT:  First move its keys away, with \"paxosctl "
+				   "shards remove\".");
+	if (!departure->is_physical &&
+		sql_is_true(&setup->local, "SELECT true FROM pg_tables WHERE schemaname = 'replicated'"
+								   " AND schemaname NOT IN (SELECT name FROM paxoskv.schemas) LIMIT 1"))
+		setup_fail("the multi-writer tables would no longer accept writes\n"
+				   "HINT:  First move them to primary mode, with \"paxosctl replicate replicated\", or add "
+				   "--force.");
+}
+
+/* Without a majority, nothing rules out that the other nodes are serving, or have later commits. */
+static void check_isolated(struct setup *setup, const struct departure *departure, bool is_removed)
+{
+	const char *other =
+		sql_value(&setup->local, "SELECT min(node_id) FROM paxoskv.nodes WHERE connected AND NOT self");
+
+	if (!departure->keeps && !is_removed && !departure->is_forced)
+		setup_fail(
+			"this node cannot reach a majority of its cluster\n"
+			"HINT:  If the cluster is gone, or you will remove this node on another one, add --force.");
+	if (departure->keeps && (is_removed || !departure->is_physical || !departure->is_forced))
+		setup_fail("%s, so its data may be out of date\nHINT:  %s",
+				   is_removed ? "this node has been removed from its cluster"
+							  : "this node cannot reach a majority of its cluster",
+				   is_removed
+					   ? "To close it, omit --keep."
+					   : "If the other nodes are gone for good, see \"A majority is lost\" in the manual.");
+	if (departure->keeps && other[0] != '\0')
+		setup_fail("node %s is still running, and may have later commits\n"
+				   "HINT:  Keep the survivor that has the most WAL, and first run \"paxosctl leave --force\" "
+				   "on the others.",
+				   other);
+}
+
+/* Returns the steps that concern the cluster. */
+static const char *check_node(struct setup *setup, struct departure *departure)
+{
+	const PGresult *row = sql_rows(&setup->local, "SELECT cluster_id IS NULL, role = 'removed', quorum AND "
+												  "role IN ('leader', 'follower', 'candidate', 'leaving'),"
+												  " (SELECT string_agg(node_id::text, ', ' ORDER BY node_id) "
+												  "FROM paxoskv.nodes WHERE NOT self AND state <> 'leaving')"
+												  " FROM @paxos_status()");
+	bool is_removed = PQgetvalue(row, 0, 1)[0] == 't';
+	const char *others = PQgetvalue(row, 0, 3);
+
+	if (first_value(row)[0] == 't' && !is_removed && !departure->is_physical)
+		return "";
+	if (!(departure->tells_cluster = PQgetvalue(row, 0, 2)[0] == 't'))
+	{
+		check_isolated(setup, departure, is_removed);
+		return "";
+	}
+	if (!departure->keeps && others[0] == '\0')
+		setup_fail("this is the cluster's only node\nHINT:  To keep it open to applications, add --keep.");
+	if (!departure->keeps)
+		return keep_format("before all that, remove node %s from the cluster\n", departure->id);
+	check_keeping(setup, departure);
+	return others[0] == '\0'
+			   ? ""
+			   : keep_format("before all that, take over, and remove these nodes from the cluster: %s\n",
+							 others);
+}
+
+/* The server has been restored, has left already, or is a node that never got the cluster's data. */
+static void check_plain_server(struct setup *setup, const struct departure *departure)
+{
+	if (departure->keeps && local_has_file(setup, "recovery.signal"))
+		local_plan_end_of_recovery(setup);
+	else if (departure->keeps && !departure->is_forced && local_is_standby(setup))
+		setup_fail("this server is a standby, so its data may be out of date\n"
+				   "HINT:  If no other server is open to the applications, add --force.");
+}
+
+/* ---------------------------------------------------------------- the cluster */
+
+static void take_over(struct setup *setup, const struct departure *departure)
+{
+	struct connection *local = &setup->local;
+
+	if (sql_is_true(local, "SELECT primary_id <> node_id FROM @paxos_status()"))
+	{
+		(void) sql_rows(local, "SELECT @paxos_transfer_primary($1::int)", departure->id);
+		/* The session has begun on a secondary. */
+		connection_leave(local, NULL);
+	}
+	(void) sql_rows(
+		local,
+		"SELECT @paxos_set_nodes(node_id || '=' || address, NULL::interval, NULL::text) FROM paxoskv.nodes"
+		" WHERE self AND EXISTS (SELECT FROM paxoskv.nodes WHERE NOT self AND state <> 'leaving')");
+	if (!departure->is_physical && sql_is_true(local, "SELECT EXISTS (TABLE paxoskv.schemas)"))
+		(void) sql_rows(local, "SELECT @paxos_stop_replicating(NULL::name)");
+}
+
+/* In physical mode only the primary can record the removal.  If that is this node, it then hands over and restarts, which ends the call. */
+static void remove_self(struct setup *setup, const struct departure *departure)
+{
+	static const char call[] = "SELECT @paxos_remove_node($1::int, NULL::text, NULL::text)";
+	const char *file = read_optional_file(local_credential(setup, "password"));
+	struct connection *node = &setup->local;
+	int64_t until;
+
+	if (departure->is_physical && local_is_standby(setup))
+	{
+		if (file == NULL)
+			setup_fail(
+				"paxosctl has no login for the primary\nHINT:  First call paxos_remove_node(%s) there.",
+				departure->id);
+		standby_connect_to_primary(setup, &setup->local, next_item(&file, '\n'));
+		node = setup->member.n_nodes > 0 ? &setup->member : node;
+	}
+	if (sql_try(node, call, departure->id) == NULL && node->server != NULL &&
+		strcmp(node->sqlstate, "55000") == 0)
+		(void) sql_rows(node, call, departure->id);
+	until = now_ms() + REMOVAL_MS;
+	for (; first_value(sql_try(&setup->local, "SELECT role = 'removed' FROM @paxos_status()"))[0] != 't';
+		 setup_pause())
+		if (now_ms() >= until)
+			setup_fail("this node has not been removed yet\nHINT:  \"paxosctl members\" shows what the "
+					   "change is waiting for.");
+}
+
+/* ---------------------------------------------------------------- the server */
+
+static void plan_server(struct setup *setup, const struct departure *departure)
+{
+	const char *host = PQhost(setup->local.server);
+
+	if (departure->is_physical && !departure->keeps && host[0] != '/' && host[0] != '@')
+		setup_fail(
+			"the server would no longer accept this connection\nHINT:  Connect through its Unix socket.");
+	rules_plan_leaving(setup);
+	settings_plan_leaving(setup);
+	if (departure->keeps || departure->is_physical)
+		settings_plan_closed(setup, !departure->keeps);
+	if (strstr(sql_setting(&setup->local, "shared_preload_libraries"), "paxoskv") != NULL)
+		plan_restart(setup);
+	if (setup->plan.restart_command != NULL)
+	{
+		local_check_pending_settings(setup);
+		local_check_ssl_files(setup);
+	}
+}
+
+/* The server does this, because it has the privileges of its user and no others. */
+static void delete_files(struct setup *setup, const struct departure *departure)
+{
+	const char *command = keep_format(
+		"rm -rf paxoskv " RESTORED_FILE " " REPLACE_SIGNAL_FILE " " RESET_SIGNAL_FILE " %s %s %s",
+		quote_word(local_credential(setup, "secret")), quote_word(local_credential(setup, "password")),
+		departure->keeps ? "" : quote_word(local_credential(setup, "ca.key")));
+
+	if (departure->log_directory[0] != '\0')
+		command = keep_format("%s; rm -f %s/*", command, quote_word(departure->log_directory));
+	(void) sql_try_execute(&setup->local,
+						   sql_value(&setup->local,
+									 "SELECT format('COPY (SELECT WHERE false) TO PROGRAM %L', $1::text)",
+									 command));
+}
+
+/* The slot would retain all WAL from now on. */
+static void finish(struct setup *setup, const struct departure *departure)
+{
+	struct connection *local = &setup->local;
+
+	if (strstr(sql_setting(local, "shared_preload_libraries"), "paxoskv") != NULL)
+		setup_fail("the server has not been restarted\nHINT:  Restart it yourself, or run this command with "
+				   "sudo or --restart-command.");
+	if (departure->keeps && local_is_standby(setup))
+		sql_execute(local, PROMOTE);
+	sql_execute(
+		local,
+		"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'paxoskv'");
+	if (!local_is_standby(setup) &&
+		sql_is_true(local, "SELECT rolcanlogin FROM pg_roles WHERE rolname = '" DBA_ROLE "'"))
+		sql_execute(local, "ALTER ROLE " DBA_ROLE " NOLOGIN");
+	delete_files(setup, departure);
+}
+
+/* ---------------------------------------------------------------- the command */
+
+static enum exit_status leave(struct setup *setup)
+{
+	struct departure departure = {.keeps = setup->arguments->option[OPTION_KEEP] != NULL,
+								  .is_forced = setup->arguments->option[OPTION_FORCE] != NULL};
+	const char *steps = "";
+
+	setup->is_leaving = true;
+	local_open(setup);
+	departure.id = sql_setting(&setup->local, "paxoskv.node_id");
+	departure.log_directory = local_configured(setup, "paxoskv.log_directory");
+	departure.is_physical = strcmp(sql_setting(&setup->local, "paxoskv.physical"), "on") == 0;
+	if (local_enter_database(setup, sql_setting(&setup->local, "paxoskv.database")))
+		steps = check_node(setup, &departure);
+	else
+		check_plain_server(setup, &departure);
+	plan_server(setup, &departure);
+	if (!plan_confirm(
+			setup,
+			keep_format("delete the node's log and secret, and disable the login of " DBA_ROLE "\n%s", steps),
+			true))
+		return EXIT_DONE;
+	setup_note_change();
+	if (departure.tells_cluster)
+		(departure.keeps ? take_over : remove_self)(setup, &departure);
+	plan_apply(setup);
+	local_use_database(setup, "template1");
+	finish(setup, &departure);
+	setup_print(
+		departure.keeps
+			? "This is a plain server now, and open to its applications. Run \"paxosctl leave\" on any other "
+			  "nodes."
+			: "This is a plain server now. Applications can no longer use its copy of the cluster's data.");
+	return EXIT_DONE;
+}
+
+enum exit_status run_leave(struct session *session, const struct arguments *arguments)
+{
+	return setup_run(session, arguments, leave);
+}

@@ -1,0 +1,228 @@
+/*
+ * rules.c - plans the changes to a server's pg_hba.conf and pg_ident.conf.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "say.h"
+#include "setup.h"
+
+/* This role grants nothing, because the nodes go on to authenticate each other with their own credentials. */
+#define RELAY_RULE "hostssl all " RELAY_ROLE " all scram-sha-256"
+
+/* ---------------------------------------------------------------- adding rules */
+
+/* Returns the next line with its continuations and without its comment, or NULL at the end. */
+static const char *next_rule(const char **text)
+{
+	const char *line = next_item(text, '\n');
+	bool is_quoted = false;
+
+	while (line != NULL && line[0] != '\0' && line[strlen(line) - 1] == '\\' && **text != '\0')
+		line = keep_format("%.*s %s", (int) strlen(line) - 1, line, next_item(text, '\n'));
+	for (const char *at = line; at != NULL && *at != '\0'; at++)
+	{
+		is_quoted ^= *at == '"';
+		if (*at == '#' && !is_quoted)
+			return next_item(&(const char *){keep_format("%.*s ", (int) (at - line), line)}, '\n');
+	}
+	return line;
+}
+
+/*
+ * Whether the application's lines can go ahead of this rule at the end of the file.  Rules for local and replication connections never
+ * match the same clients.  A final rule that rejects everyone only states PostgreSQL's default, and would hide any line after it.
+ */
+static bool may_follow_ours(const char *rule)
+{
+	int length = 0;
+
+	(void) sscanf(rule, "local%n", &length);
+	(void) sscanf(rule, "%*s replication%*[ \t]%n", &length);
+	(void) sscanf(rule, "%*s all all all reject%n", &length);
+	(void) sscanf(rule, "%*s all all %*[0.:]/0 reject%n", &length);
+	return length > 0;
+}
+
+static size_t start_of_rules(const char *text)
+{
+	(void) text;
+	return 0;
+}
+
+static size_t end_of_rules(const char *text)
+{
+	const char *rest = text;
+	const char *end = text;
+
+	for (const char *line; (line = next_rule(&rest)) != NULL;)
+		if (line[0] != '\0' && !may_follow_ours(line))
+			end = rest;
+	return (size_t) (end - text);
+}
+
+/* The first matching line wins.  The user's lines keep deciding for the application's roles, but must not catch our own. */
+static void plan_rule(struct setup *setup, const char *rule, size_t (*find_offset)(const char *text))
+{
+	const char *path = sql_setting(&setup->local, "hba_file");
+	const char *text = plan_text(setup, path);
+
+	for (const char *line; (line = next_rule(&text)) != NULL;)
+		if (strcmp(line, rule) == 0)
+			return;
+	plan_line(setup, path, rule, find_offset);
+}
+
+static void plan_administrator(struct setup *setup, const char *network)
+{
+	plan_rule(setup, keep_format("hostssl all,replication " DBA_ROLE " %s scram-sha-256", network),
+			  start_of_rules);
+}
+
+/* In physical mode, applications keep their own databases and roles. */
+static void plan_network(struct setup *setup, const struct node_spec *node, const char *network)
+{
+	plan_administrator(setup, network);
+	plan_rule(setup,
+			  node->is_physical ? keep_format("hostssl all all %s scram-sha-256", network)
+								: keep_format("hostssl %s +" APPLICATION_ROLE " %s scram-sha-256",
+											  quote_name(node->database), network),
+			  end_of_rules);
+}
+
+void rules_plan_clients(struct setup *setup, const struct node_spec *node)
+{
+	const char *networks = setup->arguments->option[OPTION_CLIENTS];
+
+	for (const char *given; (given = next_item(&networks, ',')) != NULL;)
+	{
+		const char *network = strcasecmp(given, "all") == 0
+								  ? "all"
+								  : first_value(sql_try(&setup->local, "SELECT network($1::inet)", given));
+
+		if (network[0] == '\0')
+			setup_fail("invalid network \"%s\" in --clients\nHINT:  Write an IP address, a network such as "
+					   "10.1.0.0/16, or \"all\".",
+					   given);
+		plan_network(setup, node, network);
+	}
+}
+
+/* ---------------------------------------------------------------- copying a member's rules */
+
+/* Returns the file and line of each rule that can decide on a remote client of the replicated data, in order. */
+static const PGresult *find_rules(struct connection *server, const struct node_spec *node)
+{
+	return sql_rows(server,
+					"SELECT " RULE_FILE
+					", line_number FROM pg_hba_file_rules AS r WHERE type <> 'local' AND ($1::boolean"
+					" OR database && ARRAY['all', 'sameuser', 'samerole', 'samegroup', 'replication', $2]"
+					" OR database::text ~ '/')",
+					node->is_physical ? "true" : "false", node->database);
+}
+
+static const char *skip_to_line(const char *text, const char *number)
+{
+	for (int i = atoi(number); i > 1 && strchr(text, '\n') != NULL; i--)
+		text = strchr(text, '\n') + 1;
+	return text;
+}
+
+/* Returns those rules as they are written, one per line. */
+static const char *read_rules(struct connection *server, const struct node_spec *node)
+{
+	const PGresult *rows = find_rules(server, node);
+	const char *rules = "";
+	const char *text = NULL;
+
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		const char *line;
+
+		if (i == 0 || strcmp(PQgetvalue(rows, i, 0), PQgetvalue(rows, i - 1, 0)) != 0)
+			text = sql_read_file(server, PQgetvalue(rows, i, 0));
+		line = skip_to_line(text, PQgetvalue(rows, i, 1));
+		rules = keep_format("%s%s\n", rules, next_rule(&line));
+	}
+	return rules;
+}
+
+/* A comment takes the continuation lines with it.  This goes by line numbers, so it must be the first change to these files. */
+static void disable_rules(struct setup *setup, const PGresult *rows)
+{
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		const char *path = PQgetvalue(rows, i, 0);
+		const char *start = skip_to_line(plan_text(setup, path), PQgetvalue(rows, i, 1));
+		const char *line = start;
+
+		plan_show_line(setup, path, '-', next_rule(&line));
+		plan_splice(setup, path, start, start, "#");
+	}
+}
+
+static void copy_user_maps(struct setup *setup)
+{
+	static const char text[] = "SELECT ARRAY(SELECT format('\"%s\" \"%s\" %s', map_name, sys_name, "
+							   "regexp_replace(pg_username, '.*[\\s#,].*', '\"\\&\"'))"
+							   " FROM pg_ident_file_mappings WHERE error IS NULL)";
+	const PGresult *rows =
+		sql_rows(&setup->local, "SELECT map FROM unnest($1::text[]) AS map WHERE map <> ALL ($2::text[])",
+				 sql_value(&setup->member, text), sql_value(&setup->local, text));
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		plan_line(setup, sql_setting(&setup->local, "ident_file"), PQgetvalue(rows, i, 0), strlen);
+}
+
+/* A rule of this server's own would admit or reject other clients than the cluster does. */
+static void copy_rules(struct setup *setup, const struct node_spec *node)
+{
+	const char *rules = read_rules(&setup->member, node);
+
+	copy_user_maps(setup);
+	if (strcmp(rules, read_rules(&setup->local, node)) == 0)
+		return;
+	disable_rules(setup, find_rules(&setup->local, node));
+	for (const char *rule; (rule = next_item(&rules, '\n')) != NULL;)
+		plan_line(setup, sql_setting(&setup->local, "hba_file"), rule, strlen);
+}
+
+/* ---------------------------------------------------------------- the whole node */
+
+void rules_plan(struct setup *setup, const struct node_spec *node)
+{
+	if (node->members != NULL)
+		copy_rules(setup, node);
+	else
+		plan_rule(setup, RELAY_RULE, start_of_rules);
+	if (node->members == NULL && node->is_physical)
+		plan_administrator(setup, "samenet");
+	else if (node->members == NULL)
+		plan_network(setup, node, "samenet");
+	rules_plan_clients(setup, node);
+}
+
+void rules_plan_leaving(struct setup *setup)
+{
+	disable_rules(setup,
+				  sql_rows(&setup->local, "SELECT " RULE_FILE ", line_number FROM pg_hba_file_rules AS r"
+										  " WHERE user_name <@ '{" DBA_ROLE "," RELAY_ROLE "}'"));
+}
+
+void rules_warn_about_order(struct setup *setup, const char *database)
+{
+	static const char text[] =
+		"WITH rules AS (SELECT * FROM pg_hba_file_rules() WITH ORDINALITY)"
+		" SELECT " RULE_PLACE ", auth_method FROM rules AS r"
+		" WHERE type IN ('host', 'hostssl', 'hostnogssenc')"
+		" AND database && ARRAY['all', $1] AND ('all' = ANY (user_name) OR user_name::text ~ '/')"
+		" AND " IS_REMOTE_RULE " AND auth_method NOT IN ('scram-sha-256', 'md5', 'password', 'trust')"
+		" AND ordinality < ANY (SELECT ordinality FROM rules WHERE user_name = '{+" APPLICATION_ROLE "}')";
+	const PGresult *rows = sql_rows(&setup->local, text, database);
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		complain("WARNING:  %s, with method \"%s\", takes precedence over those "
+				 "for " APPLICATION_ROLE "\n"
+				 "HINT:  If it matches your application's addresses, move it below them and reload.",
+				 PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));
+}

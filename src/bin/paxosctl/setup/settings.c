@@ -1,0 +1,406 @@
+/*
+ * settings.c - plans the changes to a server's settings.
+ *
+ * A setting that the user has made is changed in its own place.  All others go into one file, which postgresql.conf includes first, so that
+ * whatever the user sets later overrides it.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "say.h"
+#include "setup.h"
+#include "terminal.h"
+
+/* PostgreSQL's default, and what paxoskv needs in addition (docs/operating/sizing.md). */
+#define DEFAULT_WORKER_SLOTS 8
+#define WORKER_SLOTS 14
+#define WORKER_SLOTS_MIN (DEFAULT_WORKER_SLOTS + WORKER_SLOTS)
+#define OWN_FILE "paxoskv.conf"
+#define OWN_HEADER "# Written by paxosctl.  Settings in any other file override these.\n"
+/* The settings that tie a server to its cluster. */
+#define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|relay_roles|secret_file)"
+/* These describe the machine, or its place among other servers. */
+#define UNCOPIED_SETTINGS                                                                                    \
+	"^(" NODE_SETTINGS                                                                                       \
+	"|paxoskv[.](sql_address|tls|suspend_at)|.*(file|_dir|_directory)|port|listen_addresses|"                \
+	"unix_socket_.*|cluster_name|dynamic_shared_memory_type|ssl|ssl_passphrase_.*|primary_.*|recovery_"      \
+	"target.*|"                                                                                              \
+	"restore_command|synchronous_standby_names)$"
+
+/* ---------------------------------------------------------------- lines */
+
+static const char *own_file(const struct setup *setup)
+{
+	return keep_format("%s" OWN_FILE, directory_of(setup->config_file));
+}
+
+/*
+ * With an absolute path, the server would keep using its old data directory after pg_upgrade, until that is deleted.  Outside that
+ * directory it is the other way round, because pg_upgradecluster copies only the files that it knows.
+ */
+static const char *portable_path(const struct setup *setup, const char *path)
+{
+	const char *prefix = local_path(setup, "");
+
+	return strncmp(path, prefix, strlen(prefix)) == 0 ? path + strlen(prefix) : path;
+}
+
+static const char *format_line(const char *name, const char *value)
+{
+	return keep_format("%s = '%s'", name, keep_text(escape_quotes(value, '\'')));
+}
+
+static const char *include_line(const struct setup *setup)
+{
+	return keep_format("include '%s'", keep_text(escape_quotes(portable_path(setup, own_file(setup)), '\'')));
+}
+
+/* Returns the start of the last line that sets it, or NULL. */
+static const char *find_line(const char *text, const char *name)
+{
+	const char *found = NULL;
+
+	for (const char *line = text; *line != '\0'; line += strcspn(line, "\n"), line += *line != '\0')
+	{
+		const char *word = line + strspn(line, " \t");
+
+		if (strcspn(word, " \t='\r\n") == strlen(name) && strncasecmp(word, name, strlen(name)) == 0)
+			found = line;
+	}
+	return found;
+}
+
+/* The settings of applications and extensions can be secrets, and so can commands. */
+static const char *describe_line(const char *name, const char *line)
+{
+	bool is_custom = strchr(name, '.') != NULL && strncmp(name, "paxoskv.", strlen("paxoskv.")) != 0;
+
+	return is_custom || strstr(name, "_command") != NULL ? keep_format("%s = ...", name) : line;
+}
+
+/* Replaces the last line for a setting, or removes it if the value is NULL.  A line of the user's remains as a comment. */
+static void replace_line(struct setup *setup, const char *path, const char *name, const char *value)
+{
+	const char *text = plan_text(setup, path);
+	const char *start = find_line(text, name);
+	const char *rest = start;
+	const char *old = next_item(&rest, '\n');
+	bool is_own_file = strcmp(path, own_file(setup)) == 0;
+	const char *lines = "";
+
+	if (old != NULL)
+		plan_show_line(setup, path, '-', describe_line(name, old));
+	if (old != NULL && !is_own_file && strstr(old, ADDED_MARK) == NULL)
+		lines = keep_format("#%s\n", old);
+	if (value != NULL)
+	{
+		plan_show_line(setup, path, '+', describe_line(name, format_line(name, value)));
+		lines = keep_format("%s%s%s\n", lines, format_line(name, value), is_own_file ? "" : ADDED_MARK);
+	}
+	if (old == NULL)
+		start = rest = text + strlen(text);
+	plan_splice(setup, path, start, rest, lines);
+}
+
+/* Returns the file whose line takes effect, or "". */
+static const char *find_file(struct setup *setup, const char *name)
+{
+	return sql_value(
+		&setup->local,
+		"SELECT sourcefile FROM pg_file_settings WHERE lower(name) = $1 ORDER BY seqno DESC LIMIT 1", name);
+}
+
+static size_t start_of_file(const char *text)
+{
+	return 0;
+}
+
+/* The file is planned before the line that includes it, and so written first. */
+static void plan_own_file(struct setup *setup)
+{
+	const char *text = plan_text(setup, own_file(setup));
+
+	if (text[0] == '\0')
+		plan_splice(setup, own_file(setup), text, text, OWN_HEADER);
+	if (!sql_is_true(&setup->local, "SELECT true FROM pg_file_settings WHERE sourcefile = $1",
+					 own_file(setup)) &&
+		strstr(plan_text(setup, setup->config_file), include_line(setup)) == NULL)
+		plan_line(setup, setup->config_file, include_line(setup), start_of_file);
+}
+
+/* ---------------------------------------------------------------- one setting */
+
+static void plan_setting(struct setup *setup, const char *name, const char *value)
+{
+	const char *file;
+
+	if (strcmp(local_configured(setup, name), value) == 0)
+		return;
+	if (has_controls(value))
+		setup_fail("the value of %s must not contain control characters", name);
+	/* The user's own command may start the server without that option. */
+	if (setup->arguments->option[OPTION_RESTART_COMMAND] == NULL &&
+		sql_is_true(&setup->local, "SELECT source = 'command line' FROM pg_settings WHERE lower(name) = $1",
+					name))
+		setup_fail("%s is set on the server's command line\nHINT:  Remove it there, or change it to \"%s\".",
+				   name, value);
+	file = find_file(setup, name);
+	if (!setup->is_leaving)
+		plan_own_file(setup);
+	replace_line(setup, file[0] != '\0' ? file : own_file(setup), name, value);
+}
+
+static void plan_path_setting(struct setup *setup, const char *name, const char *path)
+{
+	plan_setting(setup, name, portable_path(setup, path));
+}
+
+static void plan_restart_setting(struct setup *setup, const char *name, const char *value)
+{
+	plan_setting(setup, name, value);
+	if (strcmp(sql_setting(&setup->local, name), value) != 0)
+		plan_restart(setup);
+}
+
+static bool is_item(const char *item, const char *wanted)
+{
+	return strcmp(basename(item), wanted) == 0 || strcmp(item, quote_name(wanted)) == 0;
+}
+
+static const char *with_item(const char *list, const char *wanted)
+{
+	const char *rest = list;
+
+	for (const char *item; (item = next_item(&rest, ',')) != NULL;)
+		if (is_item(item, wanted))
+			return list;
+	return list[strspn(list, " \"")] == '\0' ? wanted : keep_format("%s, %s", list, wanted);
+}
+
+/* ---------------------------------------------------------------- a member's settings */
+
+/* Outside physical mode, each node has a WAL of its own, and so needs an archive of its own. */
+const PGresult *settings_read_members(struct setup *setup, bool is_physical)
+{
+	return sql_rows(&setup->member,
+					"SELECT DISTINCT ON (1) lower(name), setting FROM pg_file_settings"
+					" WHERE name !~* '" UNCOPIED_SETTINGS "' AND ($1::boolean OR name !~* '^archive_')"
+					" ORDER BY 1, seqno DESC",
+					is_physical ? "true" : "false");
+}
+
+/* ALTER SYSTEM lets a smaller machine keep a value of its own. */
+static const char *choose_value(struct setup *setup, const struct node_spec *node, const char *name)
+{
+	for (int i = 0; i < PQntuples(node->settings); i++)
+		if (strcmp(PQgetvalue(node->settings, i, 0), name) == 0 &&
+			strcmp(basename(find_file(setup, name)), AUTOMATIC_FILE) != 0)
+			return PQgetvalue(node->settings, i, 1);
+	return local_configured(setup, name);
+}
+
+static void warn_about_files(struct setup *setup)
+{
+	const PGresult *rows =
+		sql_rows(&setup->member, "SELECT DISTINCT lower(name) FROM pg_file_settings"
+								 " WHERE name ~* '^(ssl_c(a|rl)_|krb_server)' AND setting <> ''");
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		if (find_file(setup, PQgetvalue(rows, i, 0))[0] == '\0')
+			complain("WARNING:  the cluster's servers set %s, but this one does not\n"
+					 "HINT:  Logins may depend on that file. Copy it here, and set it.",
+					 PQgetvalue(rows, i, 0));
+}
+
+void settings_plan_copies(struct setup *setup, const struct node_spec *node)
+{
+	static const char planned[] =
+		" shared_preload_libraries max_worker_processes paxoskv.cluster_name paxoskv.database ";
+
+	for (int i = 0; i < PQntuples(node->settings); i++)
+	{
+		const char *name = PQgetvalue(node->settings, i, 0);
+
+		if (strstr(planned, keep_format(" %s ", name)) == NULL)
+			plan_setting(setup, name, choose_value(setup, node, name));
+	}
+	warn_about_files(setup);
+}
+
+/* ---------------------------------------------------------------- a node's own settings */
+
+static void check_no_remote_trust(struct setup *setup)
+{
+	const char *line = sql_value(
+		&setup->local,
+		"SELECT " RULE_PLACE " FROM pg_hba_file_rules AS r WHERE auth_method = 'trust' AND " IS_REMOTE_RULE);
+
+	if (line[0] != '\0')
+		setup_fail("%s would let other machines log in without a password\n"
+				   "DETAIL:  The server has to listen on the network, which it does not do yet.\n"
+				   "HINT:  Change that line. If it is intended, set listen_addresses to '*' yourself.",
+				   line);
+}
+
+/* Addresses that the user has chosen are kept. */
+static const char *choose_listen_addresses(struct setup *setup, const char *host)
+{
+	const char *configured = local_configured(setup, "listen_addresses");
+	const char *rest = configured;
+
+	for (const char *item; (item = next_item(&rest, ',')) != NULL;)
+		if (!host_is_loopback(item))
+			return configured;
+	if (host_is_loopback(host))
+		return with_item(configured, host);
+	check_no_remote_trust(setup);
+	return "*";
+}
+
+/*
+ * A hot standby pauses its recovery if its primary has more worker slots than it has itself.  We cannot see its setting, so the user
+ * has to raise both.
+ */
+static int choose_worker_slots(struct setup *setup, const struct node_spec *node, bool adds_library)
+{
+	static const char has_standby[] =
+		"SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical')"
+		" OR EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walsender' AND datid IS NULL)";
+	int configured = atoi(choose_value(setup, node, "max_worker_processes"));
+	int wanted = configured + (adds_library ? WORKER_SLOTS : 0);
+	bool streams;
+
+	if (wanted < WORKER_SLOTS_MIN)
+		wanted = WORKER_SLOTS_MIN;
+	if (wanted == configured)
+		return wanted;
+	streams = sql_is_true(&setup->local, has_standby);
+	if (!streams && strcmp(sql_setting(&setup->local, "archive_mode"), "off") == 0)
+		return wanted;
+	if (configured >= WORKER_SLOTS_MIN)
+	{
+		remark(
+			"keeping max_worker_processes at %d for any standbys; paxoskv will use up to %d of those slots",
+			configured, WORKER_SLOTS);
+		return configured;
+	}
+	if (streams)
+		setup_fail(
+			"paxoskv needs more worker slots, but adding them would stop this server's physical standbys\n"
+			"HINT:  Set max_worker_processes to %d on each standby, and restart it. Then set it here too, "
+			"and run this command again.",
+			wanted);
+	complain("WARNING:  any standby that restores this server's WAL archive would stop\n"
+			 "HINT:  First set max_worker_processes to %d there, and restart it.",
+			 wanted);
+	return wanted;
+}
+
+static void plan_server_settings(struct setup *setup, const struct node_spec *node)
+{
+	const char *libraries = choose_value(setup, node, "shared_preload_libraries");
+	/* A server that has left a cluster still has the slots. */
+	int slots = choose_worker_slots(setup, node,
+									with_item(libraries, "paxoskv") != libraries &&
+										find_file(setup, "paxoskv.tls")[0] == '\0');
+
+	local_check_libraries(setup, libraries);
+	plan_restart_setting(setup, "max_worker_processes", keep_format("%d", slots));
+	plan_restart_setting(setup, "shared_preload_libraries", with_item(libraries, "paxoskv"));
+	plan_restart_setting(setup, "listen_addresses", choose_listen_addresses(setup, node->address.host));
+}
+
+void settings_plan_node(struct setup *setup, const struct node_spec *node)
+{
+	struct address listen = {host_is_loopback(node->address.host) ? node->address.host : "*",
+							 node->address.port};
+
+	plan_restart_setting(setup, "paxoskv.cluster_name", node->cluster_name);
+	plan_restart_setting(setup, "paxoskv.database", node->database);
+	plan_restart_setting(setup, "paxoskv.node_id", node->id);
+	/* Either setting may have outlived an earlier data directory. */
+	plan_restart_setting(setup, "paxoskv.peers",
+						 node->members != NULL ? ""
+											   : keep_format("%s=%s", node->id, address_text(node->address)));
+	plan_restart_setting(setup, "paxoskv.join", node->members != NULL ? node->members : "");
+	plan_restart_setting(setup, "paxoskv.listen", address_text(listen));
+	if (node->is_physical)
+		plan_restart_setting(setup, "paxoskv.physical", "on");
+	plan_setting(setup, "paxoskv.relay_roles",
+				 node->members != NULL || node->is_physical
+					 ? node->relay_roles
+					 : with_item(node->relay_roles, "+" APPLICATION_ROLE));
+	if (node->secret != NULL)
+		plan_path_setting(setup, "paxoskv.secret_file", local_credential(setup, "secret"));
+	plan_server_settings(setup, node);
+}
+
+/* Clients may be verifying the server's present certificate, unless that is Debian's placeholder. */
+void settings_plan_tls(struct setup *setup, struct tls_files files)
+{
+	const char *present = local_configured(setup, "ssl_cert_file");
+	bool has_ssl = sql_is_true(&setup->local, "SELECT $1::boolean", local_configured(setup, "ssl"));
+
+	if (!setup->is_renewing)
+		plan_setting(setup, "paxoskv.tls", "require");
+	plan_path_setting(setup, "paxoskv.tls_cert_file", files.certificate);
+	plan_path_setting(setup, "paxoskv.tls_key_file", files.key);
+	plan_path_setting(setup, "paxoskv.tls_ca_file", files.ca);
+	if (has_ssl && strstr(present, "snakeoil") == NULL && strstr(present, CREDENTIALS_DIRECTORY) == NULL &&
+		strcmp(present, local_configured(setup, "paxoskv.tls_cert_file")) != 0)
+		return;
+	plan_path_setting(setup, "ssl_cert_file", files.certificate);
+	plan_path_setting(setup, "ssl_key_file", files.key);
+	plan_setting(setup, "ssl", "on");
+}
+
+/* ---------------------------------------------------------------- leaving */
+
+/* Applications still depend on the addresses and certificates, and the data on the worker slots and paxoskv.database. */
+static void dissolve_own_file(struct setup *setup)
+{
+	const char *text = plan_text(setup, setup->config_file);
+	const char *start = strstr(text, include_line(setup));
+	const char *rest = start;
+	const char *own;
+
+	if (next_item(&rest, '\n') == NULL || (start != text && start[-1] != '\n'))
+		return;
+	own = plan_text(setup, own_file(setup));
+	plan_show_line(setup, setup->config_file, '+',
+				   "the remaining lines of " OWN_FILE ", in place of its include");
+	plan_splice(setup, setup->config_file, start, rest,
+				own + (strncmp(own, OWN_HEADER, strlen(OWN_HEADER)) == 0 ? strlen(OWN_HEADER) : 0));
+	plan_removal(setup, own_file(setup));
+}
+
+void settings_plan_leaving(struct setup *setup)
+{
+	const PGresult *rows =
+		sql_rows(&setup->local,
+				 "SELECT sourcefile, lower(name) FROM pg_file_settings WHERE name ~* '^" NODE_SETTINGS "$'");
+	const char *libraries = local_configured(setup, "shared_preload_libraries");
+	const char *others = "";
+
+	for (const char *item, *rest = libraries; (item = next_item(&rest, ',')) != NULL;)
+		if (!is_item(item, "paxoskv"))
+			others = with_item(others, item);
+	if (with_item(libraries, "paxoskv") == libraries)
+		plan_setting(setup, "shared_preload_libraries", others);
+	for (int i = 0; i < PQntuples(rows); i++)
+		replace_line(setup, PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1), NULL);
+	dissolve_own_file(setup);
+}
+
+/* Every driver tries its next host if the connection is refused, but few do so after an error. */
+void settings_plan_closed(struct setup *setup, bool is_closed)
+{
+	const char *path = local_path(setup, AUTOMATIC_FILE);
+	bool was_closed = local_configured(setup, "listen_addresses")[0] == '\0' &&
+					  strcmp(basename(find_file(setup, "listen_addresses")), AUTOMATIC_FILE) == 0;
+
+	if (is_closed == was_closed)
+		return;
+	replace_line(setup, path, "listen_addresses", is_closed ? "" : NULL);
+	plan_restart(setup);
+}

@@ -1,0 +1,232 @@
+/*
+ * standby.c - what "paxosctl join" does differently in physical mode.
+ *
+ * The server copies the primary by itself once it has been admitted, and restarts when the copy is complete.  Until then it does not have
+ * the extension, so we learn about it from the primary.
+ */
+#include <string.h>
+
+#include "say.h"
+#include "setup.h"
+
+#define PRIMARY_MS 30000
+/* A server is silent while it installs its copy, which includes deleting its old data. */
+#define SILENCE_MS 120000
+#define PROGRESS_MS 5000
+/* A condition on pg_stat_replication. */
+#define IS_NODE(id) "application_name = 'paxoskv node ' || " id
+
+void standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password)
+{
+	static const char text[] = "SELECT coalesce(sender_host, nullif(pg_is_in_recovery(), true)::text), "
+							   "sender_port, current_database()"
+							   " FROM (SELECT) AS one LEFT JOIN pg_stat_wal_receiver ON status = 'streaming'";
+	int64_t until = now_ms() + PRIMARY_MS;
+
+	for (const PGresult *row;; setup_pause())
+	{
+		row = now_ms() < until ? sql_try(node, text) : sql_rows(node, text);
+		if (row != NULL && !PQgetisnull(row, 0, 0) && PQgetisnull(row, 0, 1))
+			return;
+		if (now_ms() >= until)
+			setup_fail("could not find the cluster's primary\nHINT:  See \"paxosctl health\".");
+		if (row == NULL || PQgetisnull(row, 0, 0))
+			continue;
+		node = &setup->member;
+		prepare_admin_login(node, (struct address){PQgetvalue(row, 0, 0), PQgetvalue(row, 0, 1)},
+							PQgetvalue(row, 0, 2), password);
+	}
+}
+
+/* ---------------------------------------------------------------- checking */
+
+static bool has_secret_of(struct setup *setup, const struct node_spec *node)
+{
+	const char *secret = read_optional_file(local_credential(setup, "secret"));
+
+	return secret != NULL && strcmp(secret, node->secret) == 0;
+}
+
+const char *standby_find_membership(struct setup *setup, const struct node_spec *node)
+{
+	if (!local_runs_physical_mode(setup) || !has_secret_of(setup, node))
+		return "";
+	/* Without the copy, only the address tells this server from another that has the same configuration. */
+	return sql_value(
+		&setup->member,
+		"SELECT node_id FROM paxoskv.nodes WHERE node_id = $1::int AND connected AND state <> 'leaving'"
+		" AND (address = $2 OR $3::boolean)",
+		sql_setting(&setup->local, "paxoskv.node_id"), address_text(node->address),
+		local_has_file(setup, REPLACE_SIGNAL_FILE) || setup->arguments->count > 1 ? "false" : "true");
+}
+
+/* Describes something that a new server would not have, or returns "". */
+static const char *find_data(struct setup *setup)
+{
+	const char *found = sql_value(
+		&setup->local,
+		"SELECT format('database %I', datname) FROM pg_database WHERE datname !~ '^(postgres|template[01])$'"
+		" UNION ALL SELECT format('role %I', rolname) FROM pg_roles WHERE oid >= 16384");
+
+	for (const char *name, *rest = "template1,postgres";
+		 found[0] == '\0' && (name = next_item(&rest, ',')) != NULL;)
+	{
+		local_use_database(setup, name);
+		found = local_find_object(setup);
+	}
+	return found;
+}
+
+/* A standby that lacks a library replays all the same, and fails only as the primary. */
+static void check_extensions(struct setup *setup)
+{
+	const PGresult *rows =
+		sql_rows(&setup->member, "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2");
+
+	setup->watcher = connection_duplicate(&setup->member, "");
+	setup->watcher.accepts_plain_server = true;
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		connection_set(&setup->watcher, "dbname", PQgetvalue(rows, i, 0));
+		require_extensions(&setup->local, "this server",
+						   sql_rows(&setup->watcher, "SELECT extname, extversion FROM pg_extension"));
+		connection_leave(&setup->watcher, NULL);
+	}
+}
+
+/* Another version of a collation library sorts differently, and the copied indexes would miss rows. */
+static void check_locales(struct setup *setup)
+{
+	const PGresult *rows =
+		sql_rows(&setup->member, "SELECT DISTINCT datcollate, datctype, datlocprovider, "
+								 "split_part(pg_database_collation_actual_version(oid), '.', 1)"
+								 " || CASE datlocprovider WHEN 'c' THEN '.' || "
+								 "split_part(pg_database_collation_actual_version(oid), '.', 2) ELSE '' END"
+								 " FROM pg_database");
+
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		const char *version;
+
+		for (int column = 0; column < 2; column++)
+			if (sql_try(&setup->local, "SELECT set_config('lc_time', $1, true)",
+						PQgetvalue(rows, i, column)) == NULL)
+				setup_fail("this machine lacks the locale \"%s\", which the cluster's databases use\n"
+						   "HINT:  Install it, and restart PostgreSQL.",
+						   PQgetvalue(rows, i, column));
+		version = sql_value(&setup->local,
+							"SELECT version FROM pg_collation, pg_collation_actual_version(oid) AS version"
+							" WHERE collprovider::text = $1 AND version IS NOT NULL LIMIT 1",
+							PQgetvalue(rows, i, 2));
+		if (!PQgetisnull(rows, i, 3) && version[0] != '\0' &&
+			!sql_is_true(&setup->local, "SELECT starts_with($1 || '.', $2 || '.')", version,
+						 PQgetvalue(rows, i, 3)))
+			setup_fail("this machine has version %s of a collation library, but the primary has %s\n"
+					   "DETAIL:  The primary's indexes could give wrong results here.\n"
+					   "HINT:  Use the same release of the operating system on all nodes.",
+					   version, PQgetvalue(rows, i, 3));
+	}
+}
+
+void standby_check(struct setup *setup, struct node_spec *node)
+{
+	bool is_resuming = local_has_file(setup, REPLACE_SIGNAL_FILE) && has_secret_of(setup, node);
+	const char *data = setup->arguments->option[OPTION_DISCARD_OLD] == NULL ? find_data(setup) : "";
+
+	if (data[0] != '\0')
+		setup_fail("this server is not empty: it has %s\n"
+				   "HINT:  Joining replaces all its databases and roles. If none of them is needed, add "
+				   "--discard-old.",
+				   data);
+	check_extensions(setup);
+	check_locales(setup);
+	node->forgets_cluster = !is_resuming;
+}
+
+/* ---------------------------------------------------------------- admitting */
+
+struct progress
+{
+	int64_t heard_ms;
+	int64_t shown_ms;
+	bool was_copying;
+};
+
+/* Returns whether the node is streaming. */
+static bool show_progress(struct setup *setup, const char *id, struct progress *progress)
+{
+	static const char text[] =
+		"SELECT EXISTS (SELECT FROM paxoskv.nodes WHERE node_id = $1::int AND connected),"
+		" (SELECT format('copied %s of %s (%s%%)', pg_size_pretty(backup_streamed), "
+		"pg_size_pretty(backup_total),"
+		" 100 * backup_streamed / backup_total) FROM pg_stat_progress_basebackup JOIN pg_stat_replication "
+		"USING (pid)"
+		" WHERE " IS_NODE("$1") " AND backup_total > 0 LIMIT 1),"
+								" EXISTS (SELECT FROM pg_stat_replication WHERE " IS_NODE(
+									"$1") " AND state = 'streaming' AND replay_lsn IS NOT NULL)";
+	const PGresult *row = sql_rows(&setup->watcher, text, id);
+	bool is_copying = !PQgetisnull(row, 0, 1);
+
+	if (first_value(row)[0] == 't')
+		progress->heard_ms = now_ms();
+	if (now_ms() > progress->heard_ms + SILENCE_MS)
+		setup_fail(
+			"the cluster does not hear from this server\nHINT:  See its log, and that of the primary.");
+	if (now_ms() >= progress->shown_ms + PROGRESS_MS || (is_copying && !progress->was_copying))
+	{
+		remark("%s", is_copying              ? PQgetvalue(row, 0, 1)
+					 : progress->was_copying ? "installing the copy, and catching up"
+											 : "waiting for the copy to begin; the server's log has details");
+		progress->shown_ms = now_ms();
+	}
+	progress->was_copying |= is_copying;
+	return !is_copying && PQgetvalue(row, 0, 2)[0] == 't';
+}
+
+/* With two voters, the loss of either would stop the application.  So the second node gets its vote together with the third. */
+void standby_admit(struct setup *setup, const struct node_spec *node, const char *call)
+{
+	struct progress progress = {.heard_ms = now_ms(), .shown_ms = now_ms()};
+	PGconn *primary;
+	PGresult *result;
+
+	(void) sql_rows(
+		&setup->member,
+		"SELECT @paxos_alter_node($1::int, NULL::text, NULL::int, false, NULL::text) FROM paxoskv.nodes"
+		" HAVING count(*) FILTER (WHERE voter) = 1 AND NOT bool_or(node_id = $1::int)",
+		node->id);
+	setup->watcher = connection_duplicate(&setup->member, "");
+	primary = setup->member.server;
+	/* A replacement must be requested only once, so the call waits while we watch through another connection. */
+	(void) PQsendQueryParams(primary, keep_text(connection_qualify(&setup->member, call)), 2, NULL,
+							 (const char *const[]){node->id, address_text(node->address)}, NULL, NULL, 0);
+	while (PQflush(primary) >= 0 && PQconsumeInput(primary) && PQisBusy(primary))
+	{
+		(void) show_progress(setup, node->id, &progress);
+		setup_pause();
+	}
+	result = PQgetResult(primary);
+	if (PQresultStatus(result) != PGRES_TUPLES_OK)
+		setup_fail("%s", keep_text(trouble_text(result, primary)));
+	for (; result != NULL; result = PQgetResult(primary))
+		PQclear(result);
+	while (!show_progress(setup, node->id, &progress))
+		setup_pause();
+}
+
+bool standby_give_votes(struct setup *setup)
+{
+	static const char text[] = "WITH ready AS (SELECT node_id FROM paxoskv.nodes WHERE state = 'replica'"
+							   " AND EXISTS (SELECT FROM pg_stat_replication WHERE " IS_NODE(
+								   "node_id") " AND state = 'streaming' AND replay_lsn IS NOT NULL))"
+											  " SELECT count(*) >= 3, CASE WHEN count(*) + (SELECT count(*) "
+											  "FROM ready) >= 3 THEN (SELECT min(node_id) FROM ready) END"
+											  " FROM paxoskv.nodes WHERE voter";
+	const PGresult *row;
+
+	while (first_value(row = sql_rows(&setup->member, text))[0] != 't' && !PQgetisnull(row, 0, 1))
+		(void) sql_rows(&setup->member,
+						"SELECT @paxos_alter_node($1::int, NULL::text, NULL::int, true, NULL::text)",
+						PQgetvalue(row, 0, 1));
+	return first_value(row)[0] == 't';
+}
