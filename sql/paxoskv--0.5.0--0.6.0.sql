@@ -203,13 +203,13 @@ FROM PUBLIC;
 
 CREATE FUNCTION paxoskv.read_stat_physical()
 RETURNS TABLE (node_id integer, state text, is_successor boolean, lag_bytes bigint, retained_bytes bigint, retention_limit_bytes bigint,
-	archiving_fails boolean, replay_error text)
+	archiving_fails boolean, replay_error text, sql_address text)
 AS 'MODULE_PATHNAME', 'paxoskv_read_stat_physical'
 LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
 
 CREATE VIEW paxoskv.stat_physical AS
 SELECT m.node_id, m.state, m.is_successor, m.lag_bytes, m.retained_bytes, m.retention_limit_bytes, c.cloned_bytes, c.clone_total_bytes,
-	m.archiving_fails, m.replay_error
+	m.archiving_fails, m.replay_error, m.sql_address
 FROM paxoskv.read_stat_physical() AS m, LATERAL (
 	SELECT pg_catalog.max(b.backup_streamed) AS cloned_bytes, pg_catalog.max(b.backup_total) AS clone_total_bytes
 	FROM pg_catalog.pg_stat_progress_basebackup AS b, pg_catalog.pg_stat_get_activity(b.pid) AS a
@@ -228,6 +228,7 @@ COMMENT ON COLUMN paxoskv.stat_physical.cloned_bytes IS 'progress of its clone; 
 COMMENT ON COLUMN paxoskv.stat_physical.clone_total_bytes IS 'estimated size of that clone';
 COMMENT ON COLUMN paxoskv.stat_physical.archiving_fails IS 'whether it is the primary, and fails to archive its WAL';
 COMMENT ON COLUMN paxoskv.stat_physical.replay_error IS 'why it does not stream';
+COMMENT ON COLUMN paxoskv.stat_physical.sql_address IS 'address at which it accepts SQL connections';
 
 REVOKE ALL ON FUNCTION paxoskv.read_stat_physical() FROM PUBLIC;
 REVOKE ALL ON paxoskv.stat_physical FROM PUBLIC;

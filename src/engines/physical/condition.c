@@ -211,5 +211,6 @@ WalMember condition_of_member(uint32 node_id, uint32 vitals)
 					   .has_position = end != 0 && node->floor.lsn != 0 && node->report.keep_lsn != 0,
 					   .lag_bytes = end - Min(end, node->report.position.lsn != 0 ? node->report.position.lsn
 																				  : node->floor.lsn),
-					   .retained_bytes = end - Min(end, node->report.keep_lsn)};
+					   .retained_bytes = end - Min(end, node->report.keep_lsn),
+					   .sql_address = node->report.address};
 }

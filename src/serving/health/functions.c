@@ -17,7 +17,7 @@
 
 #define HEALTH_COLUMNS 5
 #define SUCCESSOR_COLUMNS 3
-#define PHYSICAL_COLUMNS 8
+#define PHYSICAL_COLUMNS 9
 #define PIN_COLUMNS 2
 
 PG_FUNCTION_INFO_V1(paxos_health);
@@ -124,6 +124,7 @@ static void put_member(FunctionCallInfo fcinfo, uint32 node_id)
 	row_add_int64_or_null(&row, state != MEMBER_DOWN ? node.details.wal_limit : 0);
 	row_add_bool(&row, state == MEMBER_PRIMARY && (node.vitals & VITAL_ARCHIVING_FAILS) != 0);
 	row_add_text_or_null(&row, state != MEMBER_DOWN ? node.details.replay_error : "");
+	row_add_text_or_null(&row, node.wal.sql_address != NULL ? node.wal.sql_address : "");
 	row_put(fcinfo, &row);
 }
 

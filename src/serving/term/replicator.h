@@ -43,10 +43,11 @@ typedef enum MemberState
 typedef struct WalMember
 {
 	MemberState state;
-	bool votes;            /* it is a WAL voter, and is to remain one */
-	bool has_position;     /* the next two are known */
-	uint64 lag_bytes;      /* by the last reports, which are up to half of paxoskv.primary_timeout apart */
-	uint64 retained_bytes; /* of WAL, since its last checkpoint */
+	bool votes;              /* it is a WAL voter, and is to remain one */
+	bool has_position;       /* the next two are known */
+	uint64 lag_bytes;        /* by the last reports, which are up to half of paxoskv.primary_timeout apart */
+	uint64 retained_bytes;   /* of WAL, since its last checkpoint */
+	const char *sql_address; /* NULL or empty until it has reported one */
 } WalMember;
 
 typedef struct Replicator

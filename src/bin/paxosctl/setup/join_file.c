@@ -50,13 +50,18 @@ void prepare_admin_login(struct connection *connection, struct address address, 
 /* Until a node has published its address, this assumes that all use the same port. */
 const char *list_sql_addresses(struct connection *member)
 {
+	bool is_physical = strcmp(sql_setting(member, "paxoskv.physical"), "on") == 0;
+
 	return sql_value(
 		member,
-		"SELECT string_agg(address, ',' ORDER BY id) FROM (SELECT min(node_id) AS id, "
-		"coalesce(nullif(split_part(value, E'\\n', 1), ''),"
-		" regexp_replace(n.address, '\\d+$', current_setting('port'))) AS address FROM paxoskv.nodes AS n"
-		" LEFT JOIN paxoskv.kv ON partition = 'paxoskv:cluster' AND key = 'primary/node/' || node_id"
-		" WHERE state <> 'leaving' GROUP BY 2) AS members");
+		keep_format(
+			"SELECT string_agg(address, ',' ORDER BY id) FROM (SELECT min(node_id) AS id, "
+			"coalesce(nullif((%s), ''),"
+			" regexp_replace(n.address, '\\d+$', current_setting('port'))) AS address FROM paxoskv.nodes AS n"
+			" WHERE state <> 'leaving' GROUP BY 2) AS members",
+			is_physical ? "SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = n.node_id"
+						: "SELECT split_part(value, E'\\n', 1) FROM paxoskv.kv WHERE partition = "
+						  "'paxoskv:cluster' AND key = 'primary/node/' || n.node_id"));
 }
 
 /* ---------------------------------------------------------------- writing */

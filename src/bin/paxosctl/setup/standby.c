@@ -155,15 +155,10 @@ struct progress
 /* Returns whether the node is streaming. */
 static bool show_progress(struct setup *setup, const char *id, struct progress *progress)
 {
-	static const char text[] =
-		"SELECT EXISTS (SELECT FROM paxoskv.nodes WHERE node_id = $1::int AND connected),"
-		" (SELECT format('copied %s of %s (%s%%)', pg_size_pretty(backup_streamed), "
-		"pg_size_pretty(backup_total),"
-		" 100 * backup_streamed / backup_total) FROM pg_stat_progress_basebackup JOIN pg_stat_replication "
-		"USING (pid)"
-		" WHERE " IS_NODE("$1") " AND backup_total > 0 LIMIT 1),"
-								" EXISTS (SELECT FROM pg_stat_replication WHERE " IS_NODE(
-									"$1") " AND state = 'streaming' AND replay_lsn IS NOT NULL)";
+	static const char text[] = "SELECT state <> 'down', 'copied ' || pg_size_pretty(cloned_bytes) || ' of ' "
+							   "|| pg_size_pretty(clone_total_bytes),"
+							   " state = 'streaming', replay_error FROM (SELECT) AS one LEFT JOIN "
+							   "paxoskv.stat_physical ON node_id = $1::int";
 	const PGresult *row = sql_rows(&setup->watcher, text, id);
 	bool is_copying = !PQgetisnull(row, 0, 1);
 
@@ -174,9 +169,10 @@ static bool show_progress(struct setup *setup, const char *id, struct progress *
 			"the cluster does not hear from this server\nHINT:  See its log, and that of the primary.");
 	if (now_ms() >= progress->shown_ms + PROGRESS_MS || (is_copying && !progress->was_copying))
 	{
-		remark("%s", is_copying              ? PQgetvalue(row, 0, 1)
-					 : progress->was_copying ? "installing the copy, and catching up"
-											 : "waiting for the copy to begin; the server's log has details");
+		if (is_copying)
+			remark("%s", PQgetvalue(row, 0, 1));
+		else
+			remark("waiting for this server to catch up. %s", PQgetvalue(row, 0, 3));
 		progress->shown_ms = now_ms();
 	}
 	progress->was_copying |= is_copying;
