@@ -24,19 +24,15 @@ sub application
 	return join '', run_command([ 'psql', '-XAtq', "postgresql://app:apple\@$hosts/shop", '-c', $sql ]);
 }
 
-sub pgbackrest
-{
-	my ($id, @arguments) = @_;
-	my $node = $cluster->node($id);
-	return join ' ', 'pgbackrest --no-config --stanza=main --compress-type=lz4 --log-level-file=off', "--repo1-path=$files/repo --lock-path=$files/lock",
-	  '--pg1-path=' . $node->data_dir, @arguments;
-}
+append_to_file("$files/pgbackrest.conf", "[global]\nrepo1-path=$files/repo\nlock-path=$files/lock\ncompress-type=lz4\nlog-level-file=off\n");
+my $pgbackrest = "pgbackrest --config=$files/pgbackrest.conf --stanza=main";
 
 sub run_pgbackrest
 {
 	my ($id, $command, @options) = @_;
-	my @server = $command eq 'restore' ? () : ('--pg1-port=' . $cluster->node($id)->port, '--pg1-socket-path=' . $cluster->node($id)->host);
-	return system_or_bail('sh', '-c', pgbackrest($id, @server, @options, $command));
+	my $node = $cluster->node($id);
+	push @options, '--pg1-port=' . $node->port, '--pg1-socket-path=' . $node->host if $command ne 'restore';
+	return system_or_bail('sh', '-c', "$pgbackrest --pg1-path=" . $node->data_dir . " @options $command");
 }
 
 sub archive_all
@@ -49,7 +45,7 @@ sub archive_all
 sub primary { return $cluster->wait_for('a primary', sub { application("SHOW paxoskv.node_id", @_) =~ /^(\d)$/ ? $1 : 0 }); }
 
 # The nodes share a machine, so each takes its data directory from the archiver's working directory.
-my $push = pgbackrest(1, 'archive-push %p') =~ s/--pg1-path=\S+/--pg1-path="\$PWD"/r;
+my $push = qq{$pgbackrest --pg1-path="\$PWD" archive-push %p};
 $cluster->node(1)->append_conf('postgresql.conf',
 	"timezone = 'Asia/Tokyo'\nlisten_addresses = '127.0.0.1'\narchive_mode = on\narchive_command = 'test ! -e $files/outage && $push'");
 $cluster->node(1)->append_conf('pg_hba.conf', "host shop banned all reject\nhost shop all 127.0.0.1/32 scram-sha-256");

@@ -13,8 +13,6 @@
 /* A server is silent while it installs its copy, which includes deleting its old data. */
 #define SILENCE_MS 120000
 #define PROGRESS_MS 5000
-/* A condition on pg_stat_replication. */
-#define IS_NODE(id) "application_name = 'paxoskv node ' || " id
 
 void standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password)
 {
@@ -212,12 +210,12 @@ void standby_admit(struct setup *setup, const struct node_spec *node, const char
 
 bool standby_give_votes(struct setup *setup)
 {
-	static const char text[] = "WITH ready AS (SELECT node_id FROM paxoskv.nodes WHERE state = 'replica'"
-							   " AND EXISTS (SELECT FROM pg_stat_replication WHERE " IS_NODE(
-								   "node_id") " AND state = 'streaming' AND replay_lsn IS NOT NULL))"
-											  " SELECT count(*) >= 3, CASE WHEN count(*) + (SELECT count(*) "
-											  "FROM ready) >= 3 THEN (SELECT min(node_id) FROM ready) END"
-											  " FROM paxoskv.nodes WHERE voter";
+	static const char text[] = "WITH ready AS (SELECT node_id FROM paxoskv.nodes AS n JOIN "
+							   "paxoskv.stat_physical AS p USING (node_id)"
+							   " WHERE (n.state, p.state) = ('replica', 'streaming'))"
+							   " SELECT count(*) >= 3, CASE WHEN count(*) + (SELECT count(*) FROM ready) >= 3"
+							   " THEN (SELECT min(node_id) FROM ready) END"
+							   " FROM paxoskv.nodes WHERE voter";
 	const PGresult *row;
 
 	while (first_value(row = sql_rows(&setup->member, text))[0] != 't' && !PQgetisnull(row, 0, 1))
