@@ -9,6 +9,7 @@ use Test::More;
 
 my $database = q{it's a "sh@p" #1\\};
 my $role = q{o'b@r "x"};
+my $url;
 my $cluster = PaxosKV::Setup->new;
 my @patient = ("paxoskv.commit_timeout = '60s'", "paxoskv.primary_timeout = '20s'");
 $cluster->plain_server($_, @patient, 'max_worker_processes = 10', 'log_statement = all') for 1 .. 3;
@@ -43,7 +44,6 @@ SQL
 
 subtest 'init' => sub {
 	my $before = $cluster->footprint(1);
-	my $settings = slurp_file($cluster->node(1)->data_dir . '/postgresql.conf');
 	like($cluster->set_up(1, 'init', '--yes'), qr/^2 .*Choose one with --dbname/s, 'the database is not guessed');
 	like($cluster->set_up(1, 'init', '-d', $database, '--dry-run'), qr/^0 .*paxoskv\.tls = 'require'.*restart PostgreSQL/s, '--dry-run shows the changes');
 	like($cluster->set_up(1, 'init', '-d', $database, '--dry-run'), qr/--exclude-schema=paxoskv/, "... and warns about owners' dumps");
@@ -52,7 +52,8 @@ subtest 'init' => sub {
 
 	like($cluster->finish_ctl($cluster->begin_set_up(1, "Y\r\n", 'init', '-d', $database)), qr/^0 .*degraded.*paxosctl join/s, 'the first node');
 	is($cluster->query(1, 'SHOW shared_preload_libraries; SHOW max_worker_processes'), "auto_explain, paxoskv\n24", "... adds to the user's values");
-	like(slurp_file($cluster->node(1)->data_dir . '/postgresql.conf'), qr/\A\Q$settings/, '... and keeps their lines');
+	like(slurp_file($cluster->node(1)->data_dir . '/postgresql.conf'), qr/\Ainclude 'paxoskv.conf'.*^#max_worker_processes = 10\nmax_worker_processes = '24'/ms,
+		'... in the place where those are');
 	is($cluster->query(1, 'SHOW ssl_key_file'), 'paxoskv_credentials/server.key', 'paths do not depend on the place of the data directory');
 	is(sprintf('%o', (stat $cluster->join_file)[2]), '100600', 'the join file is private');
 	$before = $cluster->footprint(1);
@@ -64,10 +65,17 @@ subtest 'join' => sub {
 	my @runs = map { $cluster->begin_set_up($_, undef, 'join', '--yes') } 2, 3;
 	my @results = map { $cluster->finish_ctl($_) } @runs;
 	like($_, qr/^0 .*This server is node [23]/s, 'two servers join at once') for @results;
-	is(join(' ', $results[0] =~ /WARNING:  (\w+) is "/g), 'default_transaction_isolation shared_preload_libraries', '... and name the settings that differ');
-	like($results[0], qr/\A(?!.*hidden).*another value here than in the cluster: app\.key$/ms, '... without the values of custom ones');
-	is(join(' ', $results[0] =~ /WARNING:  line \d+ of \S*pg_hba.conf.*method "(\w+)"/g), 'ident', '... and the lines that could keep the application out');
+	is($cluster->query(2, 'SHOW default_transaction_isolation; SHOW shared_preload_libraries; SHOW max_worker_processes; SHOW app.key'),
+		"serializable\nauto_explain, paxoskv\n24\nhidden", '... and copy the settings');
+	like($results[0], qr/\A(?!.*hidden).*\+ app\.key = /s, '... without showing the values of custom ones');
+	my $rules = "SELECT database, user_name, address, auth_method FROM pg_hba_file_rules WHERE type <> 'local'";
+	is($cluster->query(2, $rules), $cluster->query(1, $rules), '... and the rules');
+	is(join(' ', $results[0] =~ /WARNING:  line \d+ of \S*pg_hba.conf.*method "(\w+)"/g), 'ident', '... and name the lines that could keep the application out');
 	is(in_database(1, 'SELECT count(*) FROM paxoskv.nodes WHERE voter AND (self OR encrypted)'), 3, '... with TLS');
+	append_to_file($cluster->node(2)->data_dir . '/postgresql.conf', "paxoskv.listen = '127.0.0.1:1'\n");
+	is($cluster->query(2, "SELECT setting FROM pg_file_settings WHERE name = 'paxoskv.listen' ORDER BY seqno DESC LIMIT 1"),
+		'127.0.0.1:1', "the user's own lines override the command's");
+	$cluster->node(2)->adjust_conf('postgresql.conf', 'paxoskv.listen', undef);
 	my $before = $cluster->footprint(2);
 	like($cluster->set_up(2, 'join'), qr/^0 .*The cluster is healthy/s, 'the command can be repeated');
 	ok($cluster->footprint(2) eq $before, '... which changes nothing');
@@ -119,7 +127,7 @@ SQL
 	in_database(2, 'SELECT paxos_sync()');
 	like(replicate('billing', 'replicated', '--dry-run'), qr/^0 /, 'multi-writer tables belong on every node');
 
-	my ($url) = replicate($role, '--yes') =~ m{\A0 .*^(postgresql://\S+)}ms;
+	($url) = replicate($role, '--yes') =~ m{\A0 .*^(postgresql://\S+)}ms;
 	is(scalar(() = $url =~ /127\.0\.0\.1:/g), 3, "a new role's connection string lists all nodes");
 	in_database(1, 'ALTER DATABASE :"DBNAME" RESET role');
 	$cluster->stop(1);
@@ -136,6 +144,20 @@ subtest 'restore' => sub {
 	$new->set_up(1, 'init', '--yes');
 	like($new->ctl(1, 'restore', $backup), qr/^0 /, 'a new cluster restores it');
 	like($new->set_up(1, 'init'), qr/^0 .*is ready/s, '... and keeps the password of its own join file');
+};
+
+subtest 'leave' => sub {
+	$cluster->start(1);
+	$cluster->wait_for('a healthy cluster', sub { $cluster->ctl(1, '-d', $database, 'health') =~ /^0 / });
+	like($cluster->ctl(2, 'leave', '--yes'), qr/^0 /, 'a node leaves');
+	like($cluster->ctl(3, 'leave', '--keep', '--yes'), qr/^0 /, 'another is kept');
+	like($cluster->ctl(1, 'leave', '--keep', '--yes'), qr/^2 .*has been removed/s, '... and no second one');
+	like($cluster->ctl(1, 'leave', '--yes'), qr/^0 /, '... so the third is closed');
+	is(join('', run_command([ 'psql', '-XAtq', $url, '-c', 'INSERT INTO t VALUES (user) RETURNING inet_server_port()' ])),
+		$cluster->node(3)->port, "the application's connection string leads to the kept server");
+	is($cluster->query(3, 'SHOW shared_preload_libraries'), 'auto_explain', "... which has only the user's library");
+	like($cluster->set_up(3, 'init', '--physical', '--yes'), qr/^0 /, '... and can go on in physical mode');
+	is(join('', run_command([ 'psql', '-XAtq', $url, '-c', 'INSERT INTO t VALUES (user)', '-c', 'SELECT count(*) FROM t' ])), 3, '... with its rows');
 };
 
 done_testing();

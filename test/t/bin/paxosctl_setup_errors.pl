@@ -122,12 +122,10 @@ $cluster->query(1, sprintf $set_version, "rtrim(extversion, 'x')");
 
 $rules = slurp_file("$data/pg_hba.conf");
 my @other_rules = grep { !/paxoskv_app/ } split /\n/, $rules;
-PaxosKV::Cluster::write_lines("$data/pg_hba.conf", @other_rules);
-like($cluster->ctl(@join, '--dry-run', tls('node')), qr/^0 .*WARNING:  .*no line .* for \+paxoskv_app/s, "a missing rule for the application gets a warning");
 my $continued = "hostssl all +paxoskv_app \\\r\n 10.2.0.0/16 scram-sha-256";
 PaxosKV::Cluster::write_lines("$data/more.rules", $continued);
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", @other_rules, $cluster->node(1)->pg_version >= 16 ? 'include more.rules' : $continued);
-like($cluster->ctl(@join, '--dry-run', tls('node')), qr/^0 .*\+paxoskv_app +10\.2\.0\.0/s, '... but one that is continued or included is copied');
+like($cluster->ctl(@join, '--dry-run', tls('node')), qr/^0 .*\+paxoskv_app +10\.2\.0\.0/s, 'a rule that is continued or included is copied');
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
 # Server 2 is left asking to join, which must not get it admitted in place of server 3.
@@ -143,12 +141,12 @@ $cluster->stop(1);
 
 # By default, pg_upgradecluster restores a dump into a new server that has the old configuration.
 my $successor = $cluster->plain_server(1);
-system_or_bail('cp', '-a', "$data/postgresql.conf", "$data/paxoskv_credentials", $successor->data_dir);
+system_or_bail('cp', '-a', "$data/postgresql.conf", "$data/paxoskv.conf", "$data/paxoskv_credentials", $successor->data_dir);
 $successor->restart;
 $cluster->query(1, 'CREATE EXTENSION paxoskv');
 ok(!$cluster->try(1, "SET paxoskv.commit_timeout = '5s'; SELECT paxos_put('a', 'b')")->{ok}, 'the first node does not form a second cluster');
 $cluster->comes_to_show(1, "SELECT detail ~ 'paxos_replace_node' FROM paxos_status()", 't', '... and asks to be replaced');
-$successor->adjust_conf('postgresql.conf', 'paxoskv.join', undef);
+$successor->adjust_conf('paxoskv.conf', 'paxoskv.join', undef);
 like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 .*restart PostgreSQL/s, '... until that setting is removed');
 like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 .*credentials of an earlier cluster/s, 'reusing its credentials gets a warning');
 unlink glob $successor->data_dir . '/paxoskv_credentials/*';
@@ -159,7 +157,9 @@ $cluster->stop(1);
 # On Debian, the configuration survives the loss of the data directory.
 $cluster->plain_server(1, @patient, "shared_preload_libraries = 'paxoskv'", "paxoskv.peers = '1=" . $cluster->address(1) . "'",
 	"paxoskv.listen = '" . $cluster->address(1) . "'");
-like($cluster->ctl(2, 'init', $file), qr/already a member.*is ready/s, 'any member writes a new join file');
+like(slurp_file($file), qr/^port=\d+,\d+/m, 'the join file lists more than the first node');
+like($cluster->ctl(2, 'init', $files->file('new.join')), qr/already a member.*is ready/s, 'any member writes a new one');
+like(slurp_file($files->file('new.join')), qr/^port=\d+,\d+,\d+$/m, '... with all nodes');
 refuses("a lost member's address", 'adding --force', 1, 'join', $file, $cluster->address(1));
 like($cluster->set_up(1, 'join', '-y', '--force', tls('node')), qr/^0 .*This server is node 1.*healthy/s, '... is taken over with --force');
 $cluster->is_same_everywhere('after that');

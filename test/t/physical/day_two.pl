@@ -72,14 +72,14 @@ subtest 'adopting a server' => sub {
 	comes_true(1, "SELECT state = 'streaming' AND replay_lsn IS NOT NULL FROM pg_stat_replication");
 	like($cluster->set_up(3, 'join', '-y'), qr{^0 .*postgresql://USER.*The cluster is healthy}s, 'the third node completes the cluster');
 	like($cluster->set_up(3, 'join', '-y'), qr/^0 .*already joined.*healthy/s, '... and the command can be repeated');
-	on(1, "SELECT paxos_put('before', 'backup'); SELECT paxos_lease_put('leased', 'x', paxos_lease('1 h'))");
+	on(1, "SELECT paxos_put('before', 'backup'); SELECT paxos_lease_put(paxos_lease('1 h'), 'leased', 'x')");
 	run_pgbackrest(1, 'backup', '--start-fast');
 };
 
 my ($moment, $revision);
 subtest 'failovers' => sub {
 	append_to_file("$files/outage", '');
-	application("INSERT INTO fruit VALUES ($_)") . on(1, 'SELECT pg_switch_wal()') for 3, 4;
+	on(1, "INSERT INTO fruit VALUES ($_); SELECT pg_switch_wal()", 'shop') for 3, 4;
 	$cluster->kill(1);
 	my $primary = primary(2, 3);
 	unlink "$files/outage";
@@ -124,8 +124,7 @@ subtest 'restoring' => sub {
 	comes_true(1, 'SELECT NOT pg_is_in_recovery()');
 	is(on(1, $rows, 'shop') . ' ' . on(1, $keys), '0123456 after before last leased', 'a restore to the latest state has everything');
 	like(application($rows, 1), qr/Connection refused/, '... and is closed to applications');
-	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^2 .*former cluster is still running/s, '... while the old cluster runs')
-	  if on(1, 'SHOW paxoskv.join') ne '';
+	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^2 .*former cluster is still running/s, 'it does not become a cluster while the old one runs');
 	$cluster->node($_)->stop('immediate') for 2, 3;
 
 	restore('--type=time', "--target='$moment'");
