@@ -124,7 +124,7 @@ SQL
 	in_database(1, "SET paxoskv.new_objects = local; CREATE EXTENSION tcn SCHEMA late; UPDATE pg_extension SET extname = 'rare' WHERE extname = 'tcn'");
 	like(replicate('billing', 'late', '--dry-run'), qr/^2 .*"rare" is not available on node/s, 'the other nodes need the extensions');
 	in_database(1, q{SELECT paxos_define('CREATE TABLE shared (n int PRIMARY KEY)')});
-	in_database(2, 'SELECT paxos_sync()');
+	in_database(2, q{SET default_transaction_isolation = 'read committed'; SELECT paxos_sync()});
 	like(replicate('billing', 'replicated', '--dry-run'), qr/^0 /, 'multi-writer tables belong on every node');
 
 	($url) = replicate($role, '--yes') =~ m{\A0 .*^(postgresql://\S+)}ms;

@@ -305,9 +305,12 @@ static void make_member_rejoin(struct setup *setup, const char *address)
 /* A copy of the file that lists only one server would stop working with that. */
 static void update_join_file(struct setup *setup, const struct node_spec *node, const char *addresses)
 {
+	const char *own = address_text(address_for_sql(setup, node->address.host));
 	const char *path = setup->arguments->words[0];
 	bool is_writable;
 
+	if (strstr(addresses, own) == NULL)
+		addresses = keep_format("%s,%s", addresses, own);
 	local_act_as_caller(true);
 	is_writable = join_file_is_writable(path);
 	local_act_as_caller(false);

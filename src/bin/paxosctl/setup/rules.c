@@ -206,7 +206,7 @@ void rules_plan_leaving(struct setup *setup)
 {
 	disable_rules(setup,
 				  sql_rows(&setup->local, "SELECT " RULE_FILE ", line_number FROM pg_hba_file_rules AS r"
-										  " WHERE user_name <@ '{" DBA_ROLE "," RELAY_ROLE "}'"));
+										  " WHERE user_name IN ('{" DBA_ROLE "}', '{" RELAY_ROLE "}')"));
 }
 
 void rules_warn_about_order(struct setup *setup, const char *database)

@@ -208,19 +208,27 @@ void standby_admit(struct setup *setup, const struct node_spec *node, const char
 		setup_pause();
 }
 
+/* A replica that is still copying has a command of its own, which gets here later. */
 bool standby_give_votes(struct setup *setup)
 {
-	static const char text[] = "WITH ready AS (SELECT node_id FROM paxoskv.nodes AS n JOIN "
-							   "paxoskv.stat_physical AS p USING (node_id)"
-							   " WHERE (n.state, p.state) = ('replica', 'streaming'))"
-							   " SELECT count(*) >= 3, CASE WHEN count(*) + (SELECT count(*) FROM ready) >= 3"
-							   " THEN (SELECT min(node_id) FROM ready) END"
-							   " FROM paxoskv.nodes WHERE voter";
+	static const char text[] =
+		"SELECT count(*) FILTER (WHERE voter) >= 3, count(*) FILTER (WHERE voter OR p.state = 'streaming') "
+		">= 3,"
+		" count(*) FILTER (WHERE voter OR p.state IN ('streaming', 'catching_up', 'waiting')) >= 3,"
+		" array_to_string((array_agg(node_id ORDER BY node_id) FILTER (WHERE NOT voter AND p.state = "
+		"'streaming'))"
+		"[:3 - count(*) FILTER (WHERE voter)], ',')"
+		" FROM paxoskv.nodes AS n JOIN paxoskv.stat_physical AS p USING (node_id) WHERE n.state <> 'leaving'";
+	int64_t until = now_ms() + PRIMARY_MS;
 	const PGresult *row;
+	const char *ids;
 
-	while (first_value(row = sql_rows(&setup->member, text))[0] != 't' && !PQgetisnull(row, 0, 1))
+	for (; PQgetvalue(row = sql_rows(&setup->member, text), 0, 1)[0] != 't'; setup_pause())
+		if (PQgetvalue(row, 0, 2)[0] != 't' || now_ms() >= until)
+			return false;
+	ids = first_value(row)[0] == 't' ? "" : PQgetvalue(row, 0, 3);
+	for (const char *id; (id = next_item(&ids, ',')) != NULL;)
 		(void) sql_rows(&setup->member,
-						"SELECT @paxos_alter_node($1::int, NULL::text, NULL::int, true, NULL::text)",
-						PQgetvalue(row, 0, 1));
-	return first_value(row)[0] == 't';
+						"SELECT @paxos_alter_node($1::int, NULL::text, NULL::int, true, NULL::text)", id);
+	return true;
 }
