@@ -421,6 +421,12 @@ static inline void compat_reindex_table(Oid table)
 #define compat_slot_is_invalid(slot) ((slot)->data.invalidated_at != InvalidXLogRecPtr)
 #endif
 
+#if PG_VERSION_NUM >= 170000
+#define compat_slot_is_failover_original(slot) ((slot)->data.failover && !(slot)->data.synced)
+#else
+#define compat_slot_is_failover_original(slot) false
+#endif
+
 /* Takes a process off its queue of commits that wait for standbys. */
 #if PG_VERSION_NUM >= 160000
 #define compat_leave_commit_queue(process) dlist_delete_thoroughly(&(process)->syncRepLinks)

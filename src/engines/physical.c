@@ -5,10 +5,13 @@
 
 #include "engines/physical/condition.h"
 
+#include "replication/walsender.h"
+
 #include "base/role_names.h"
 #include "engines/engines.h"
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
+#include "engines/physical/decoding.h"
 #include "engines/physical/outcomes.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
@@ -83,6 +86,14 @@ static void submit(XactEvent event)
 	physical_begin_commit(event);
 }
 
+/* The login is a transaction too. */
+static void finish(XactEvent event)
+{
+	if (am_db_walsender)
+		decoding_hold_back();
+	physical_end_transaction(event);
+}
+
 const EngineHooks physical_hooks = {
 	.start_server = start_server,
 	.shmem_size = shmem_size,
@@ -95,7 +106,7 @@ const EngineHooks physical_hooks = {
 	.object_access = physical_object_access,
 	.refuse = physical_check_commit,
 	.submit = submit,
-	.finish = physical_end_transaction,
+	.finish = finish,
 };
 
 /* ---------------------------------------------------------------- serving */

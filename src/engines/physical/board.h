@@ -12,6 +12,7 @@
  *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
  *	 timelines.c		timeline history files, and promotion
  *	 archiving.c		keeps the WAL archive complete across changes of the primary
+ *	 decoding.c			lets consumers of logical decoding continue after a failover
  *	 commit.c			commits that only a quorum can end, and tickets in the WAL
  *	 statements.c		which statements may run on this node
  *	 postmaster.c		starts every server as a standby, and restarts it under the same process ID

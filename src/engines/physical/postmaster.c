@@ -31,6 +31,7 @@
 #include "engines/physical/rejoin.h"
 #include "engines/physical/timelines.h"
 #include "engines/physical/tunnel.h"
+#include "store/shared/settings.h"
 #include "store/shared/vitals.h"
 
 /* Set in the environment of a postmaster that has restarted itself. */
@@ -264,6 +265,16 @@ bool postmaster_has_stale_settings(void)
 		   (!EnableHotStandby && n_lives > 1);
 }
 
+static const char *describe_primary(void)
+{
+	StringInfo text = makeStringInfo();
+
+	appendStringInfoString(text, "application_name='managed by paxoskv' dbname=");
+	for (const char *at = paxoskv_database; *at != '\0'; at++)
+		appendStringInfo(text, isalnum((unsigned char) *at) || IS_HIGHBIT_SET(*at) ? "%c" : "\\%c", *at);
+	return text->data;
+}
+
 /* U6, U9: neither a configuration file nor ALTER SYSTEM can change these. */
 static void override_settings(void)
 {
@@ -273,8 +284,8 @@ static void override_settings(void)
 		/* An application name is too short to match this one.  The members' senders each get another value (senders.c). */
 		{"synchronous_standby_names",
 		 "ANY 1 (\"managed by paxoskv, which counts only the voting members of its cluster\")"},
-		{"primary_conninfo", "managed by paxoskv"},
-		{"primary_slot_name", ""},
+		/* Only the synchronization of failover slots looks at this, and at the database in primary_conninfo. */
+		{"primary_slot_name", SLOT_NAME},
 		{"wal_receiver_create_temp_slot", "off"},
 		{"wal_receiver_status_interval", "1s"},
 		{"wal_retrieve_retry_interval", "100ms"},
@@ -293,6 +304,7 @@ static void override_settings(void)
 			override(targets[i], "");
 	for (size_t i = 0; i < lengthof(settings); i++)
 		override(settings[i][0], settings[i][1]);
+	override("primary_conninfo", describe_primary());
 	if (wal_level < WAL_LEVEL_REPLICA)
 		override("wal_level", "replica");
 	(void) raise_to("max_replication_slots", max_replication_slots, SENDERS_AND_SLOTS_MIN, false);

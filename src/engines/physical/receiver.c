@@ -24,6 +24,7 @@
 #include "base/log_limit.h"
 #include "pg_compat.h"
 #include "engines/physical/board.h"
+#include "engines/physical/decoding.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
@@ -249,13 +250,13 @@ static char read_message(StringInfo body)
 
 /* ---------------------------------------------------------------- commands */
 
-/* Returns that column of the reply's last row, or NULL.  *type is the message that has ended the reply. */
-static char *read_value(int column, char *type)
+/* Returns the reply's last value, or NULL.  *type is the message that has ended the reply. */
+static char *read_value(char *type)
 {
 	List *values = NIL;
 	StringInfoData body;
 
-	connection.reply = (Reply){.values = &values, .column = column};
+	connection.reply = (Reply){.values = &values};
 	while ((*type = read_message(&body)) != REPLY_READY_FOR_QUERY && *type != COPY_BOTH)
 		if (*type == 0 ? !await(&connection.link)
 					   : !senders_take_message(&connection.link, *type, &body, &connection.reply))
@@ -264,11 +265,11 @@ static char *read_value(int column, char *type)
 	return values != NIL ? llast(values) : NULL;
 }
 
-static char *run_command(const char *command, int column, char *type)
+static char *run_command(const char *command, char *type)
 {
 	if (!link_send(&connection.link, 'Q', command, (int) strlen(command) + 1))
 		fail();
-	return read_value(column, type);
+	return read_value(type);
 }
 
 /* The primary has admitted this node to the term, so it has the cluster's data, and writes on the term's timeline. */
@@ -284,7 +285,7 @@ static void read_history(WalReceiverConn *unused, TimeLineID timeline, char **na
 {
 	char type;
 
-	*content = run_command(psprintf("TIMELINE_HISTORY " UINT64_FORMAT, connection.control->term), 1, &type);
+	*content = run_command(psprintf("TIMELINE_HISTORY " UINT64_FORMAT, connection.control->term), &type);
 	if (*content == NULL)
 		elog(ERROR, "the primary has sent no timeline history");
 	if (timeline != connection.control->term)
@@ -309,7 +310,7 @@ static bool start_streaming(WalReceiverConn *unused, const WalRcvStreamOptions *
 
 	connection.start = (struct wal_position){options->proto.physical.startpointTLI, replayed};
 	(void) run_command(
-		psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(start), connection.start.timeline), 0,
+		psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(start), connection.start.timeline),
 		&type);
 	SpinLockAcquire(&board->mutex);
 	board->is_streaming = true;
@@ -326,7 +327,7 @@ static void end_streaming(WalReceiverConn *unused, TimeLineID *next)
 
 	if (!link_send(&connection.link, 'c', "", 0))
 		fail();
-	(void) read_value(0, &type);
+	(void) read_value(&type);
 	*next = (TimeLineID) connection.control->term;
 }
 
@@ -452,6 +453,7 @@ void receiver_install(void)
 
 	load_file("libpqwalreceiver", false);
 	functions = *WalReceiverFunctions;
+	decoding_wrap_slot_sync(&functions);
 	next_connect = functions.walrcv_connect;
 	functions.walrcv_connect = connect_to_primary;
 	WalReceiverFunctions = &functions;

@@ -84,14 +84,12 @@ bool senders_take_message(Link *link, char type, StringInfo body, Reply *reply)
 	}
 	if (type != 'D' || reply == NULL || reply->values == NULL)
 		return true;
-	(void) pq_getmsgint(body, 2);
-	for (int i = 0; i <= reply->column; i++)
+	for (int n = (int) pq_getmsgint(body, 2); n > 0; n--)
 	{
 		int length = (int) pq_getmsgint(body, 4);
-		const char *value = pq_getmsgbytes(body, Max(length, 0));
 
-		if (i == reply->column)
-			*reply->values = lappend(*reply->values, pnstrdup(value, Max(length, 0)));
+		*reply->values =
+			lappend(*reply->values, length >= 0 ? pnstrdup(pq_getmsgbytes(body, length), length) : NULL);
 	}
 	return true;
 }

@@ -18,8 +18,7 @@ extern bool senders_dial(Link *link, const struct control *control, const struct
 
 typedef struct Reply
 {
-	List **values; /* if set, receives one column of each row */
-	int column;
+	List **values; /* if set, receives the columns of all rows */
 	enum stream_verdict verdict;
 } Reply;
 

@@ -46,7 +46,6 @@ subtest 'init' => sub {
 	my $before = $cluster->footprint(1);
 	like($cluster->set_up(1, 'init', '--yes'), qr/^2 .*Choose one with --dbname/s, 'the database is not guessed');
 	like($cluster->set_up(1, 'init', '-d', $database, '--dry-run'), qr/^0 .*paxoskv\.tls = 'require'.*restart PostgreSQL/s, '--dry-run shows the changes');
-	like($cluster->set_up(1, 'init', '-d', $database, '--dry-run'), qr/--exclude-schema=paxoskv/, "... and warns about owners' dumps");
 	like($cluster->set_up(1, 'init', '-d', $database), qr/^2 .*restart PostgreSQL\?.*use --yes/s, 'no answer means no');
 	ok($cluster->footprint(1) eq $before && !-e $cluster->join_file, '... and none of these changes anything');
 
@@ -150,6 +149,9 @@ subtest 'leave' => sub {
 	$cluster->start(1);
 	$cluster->wait_for('a healthy cluster', sub { $cluster->ctl(1, '-d', $database, 'health') =~ /^0 / });
 	like($cluster->ctl(2, 'leave', '--yes'), qr/^0 /, 'a node leaves');
+	like($cluster->ctl(3, 'leave', '--keep', '--yes'), qr/^2 .*multi-writer.*replicate replicated/s, 'no table is left unwritable');
+	$cluster->ctl(3, '-d', $database, 'transfer-primary', 3);
+	$cluster->ctl(3, '-d', $database, 'replicate', 'replicated');
 	like($cluster->ctl(3, 'leave', '--keep', '--yes'), qr/^0 /, 'another is kept');
 	like($cluster->ctl(1, 'leave', '--keep', '--yes'), qr/^2 .*has been removed/s, '... and no second one');
 	like($cluster->ctl(1, 'leave', '--yes'), qr/^0 /, '... so the third is closed');
@@ -158,6 +160,7 @@ subtest 'leave' => sub {
 	is($cluster->query(3, 'SHOW shared_preload_libraries'), 'auto_explain', "... which has only the user's library");
 	like($cluster->set_up(3, 'init', '--physical', '--yes'), qr/^0 /, '... and can go on in physical mode');
 	is(join('', run_command([ 'psql', '-XAtq', $url, '-c', 'INSERT INTO t VALUES (user)', '-c', 'SELECT count(*) FROM t' ])), 3, '... with its rows');
+	is(in_database(3, 'INSERT INTO replicated.shared VALUES (1) RETURNING n'), 1, '... and the former multi-writer table');
 };
 
 done_testing();

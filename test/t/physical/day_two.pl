@@ -173,4 +173,18 @@ subtest 'leaving' => sub {
 	is(application('SELECT 1'), 1, '... does not close it');
 };
 
+# pg_upgrade also takes two servers of one version.
+subtest 'a major upgrade' => sub {
+	my $old = $cluster->node(3);
+	my $new = $cluster->plain_server(4);
+	my ($bin) = run_command([ 'pg_config', '--bindir' ]);
+	$_->stop for $old, $new;
+	system_or_bail('sh', '-c', 'cd "$1" && shift && exec "$@"', 'sh', $files, 'pg_upgrade', '--link', '--no-sync', '-b', $bin, '-d', $old->data_dir, '-D', $new->data_dir);
+	system_or_bail('cp', '-a', (map { $old->data_dir . "/$_" } qw(postgresql.conf pg_hba.conf paxoskv_credentials)), $new->data_dir);
+	$new->append_conf('postgresql.conf', 'archive_mode = off' . "\nport = " . $new->port);
+	$new->start;
+	like($cluster->set_up(4, 'init', '--physical', '-y'), qr/^0 /, 'the upgraded server begins a cluster');
+	is(application($rows, 4) . ' ' . on(4, "SELECT paxos_get('new')"), '012345789 cluster', '... with the rows and keys');
+};
+
 done_testing();

@@ -49,8 +49,6 @@ static const char *choose_database(struct setup *setup)
 /* The extension's tables affect programs that read all tables of the database. */
 static void check_other_readers(struct setup *setup)
 {
-	static const char has_ordinary_owner[] =
-		"SELECT true FROM pg_tables JOIN pg_roles ON rolname = tableowner WHERE NOT rolsuper LIMIT 1";
 	static const char find_publication[] =
 		"SELECT pubname, concat_ws(', ', CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN "
 		"'update' END,"
@@ -66,9 +64,6 @@ static void check_other_readers(struct setup *setup)
 				   "your schemas and its present options: "
 				   "WITH (publish = '%s', publish_via_partition_root = %s%s).",
 				   first_value(row), PQgetvalue(row, 0, 1), PQgetvalue(row, 0, 2), PQgetvalue(row, 0, 3));
-	if (sql_is_true(&setup->local, has_ordinary_owner))
-		complain("WARNING:  pg_dump of this database will need --exclude-schema=paxoskv, unless a superuser "
-				 "runs it");
 }
 
 static void plan_database(struct setup *setup, const char *database)

@@ -61,6 +61,31 @@ bool host_is_loopback(const char *host)
 		   ntohl(inet_addr(host)) >> 24 == IN_LOOPBACKNET;
 }
 
+/* Waits while the server is starting or recovering, and until that time for it to appear.  Returns whether it is up. */
+static bool await_server(struct setup *setup, int64_t until)
+{
+	const struct node *node = &setup->local.nodes[0];
+	const char *const keywords[] = {"host", "port", "user", "dbname", "options", NULL};
+	const char *const values[] = {node->host,
+								  node->port,
+								  connection_setting(&setup->local, "user"),
+								  "template1",
+								  "-c paxoskv.relay=off",
+								  NULL};
+	int64_t show_ms = now_ms() + START_MS;
+	PGPing state;
+
+	for (; (state = PQpingParams(keywords, values, false)) == PQPING_REJECT ||
+		   (state != PQPING_OK && now_ms() < until);
+		 setup_pause())
+		if (state == PQPING_REJECT && now_ms() >= show_ms)
+		{
+			remark("waiting for the server to accept connections");
+			show_ms = NEVER;
+		}
+	return state == PQPING_OK;
+}
+
 static void connect_locally(struct setup *setup)
 {
 	struct connection *local = &setup->local;
@@ -74,7 +99,7 @@ static void connect_locally(struct setup *setup)
 		setup_fail("this command sets up the local server, but the connection options name another "
 				   "host\nHINT:  Omit --host, and unset PGHOST and PGSERVICE.");
 	local_use_database(setup, "postgres");
-	if (sql_try(local, "SELECT") == NULL)
+	if (sql_try(local, "SELECT") == NULL && (!await_server(setup, 0) || sql_try(local, "SELECT") == NULL))
 		setup_fail("could not connect to the local server: %s\nHINT:  Start PostgreSQL, and run this command "
 				   "with sudo or as the server's user. Use --port if it is not the default one.",
 				   local->nodes[0].trouble);
@@ -402,16 +427,7 @@ const char *local_find_restart_command(struct setup *setup)
 
 bool local_restart(struct setup *setup)
 {
-	const struct node *node = &setup->local.nodes[0];
-	int64_t until;
-	PGPing state;
-
 	connection_leave(&setup->local, NULL);
-	until = run_shell(setup->plan.restart_command, setup->restarts_as_root) ? now_ms() + START_MS : 0;
-	while ((state = PQpingParams((const char *const[]){"host", "port", "dbname", NULL},
-								 (const char *const[]){node->host, node->port, "postgres", NULL}, false)) ==
-			   PQPING_REJECT ||
-		   (state != PQPING_OK && now_ms() < until))
-		setup_pause();
-	return state == PQPING_OK;
+	return await_server(
+		setup, run_shell(setup->plan.restart_command, setup->restarts_as_root) ? now_ms() + START_MS : 0);
 }

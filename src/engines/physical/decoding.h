@@ -1,0 +1,16 @@
+/*
+ * decoding.h - lets a consumer of logical decoding continue after a failover (U30).
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_DECODING_H
+#define PAXOSKV_ENGINES_PHYSICAL_DECODING_H
+
+#include "postgres.h"
+
+#include "replication/walreceiver.h"
+
+/* In a logical WAL sender: from now on, it sends only what a majority has. */
+extern void decoding_hold_back(void);
+/* In the postmaster: makes the synchronization of failover slots use the cluster's connections. */
+extern void decoding_wrap_slot_sync(WalReceiverFunctionsType *functions);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_DECODING_H */
