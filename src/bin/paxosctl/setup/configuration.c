@@ -10,19 +10,17 @@
 
 static void plan_roles(struct setup *setup, const struct node_spec *node)
 {
-	const char *can_log_in =
-		sql_value(&setup->local, "SELECT rolcanlogin FROM pg_roles WHERE rolname = '" DBA_ROLE "'");
-	bool has_admin = can_log_in[0] != '\0';
+	bool has_admin = sql_is_true(&setup->local, "SELECT to_regrole('" DBA_ROLE "') IS NOT NULL");
 	bool is_new = plan_credential(setup, "password", keep_format("%s\n", node->password), 0600);
 
 	/* A standby gets its roles with the copy. */
 	if (node->is_physical && node->members != NULL)
 		return;
-	if (is_new || can_log_in[0] != 't')
+	if (is_new || !has_admin)
 		plan_statement(
 			setup,
-			keep_format("%s ROLE " DBA_ROLE " SUPERUSER LOGIN PASSWORD %s", has_admin ? "ALTER" : "CREATE",
-						sql_password(&setup->local, node->password)),
+			keep_format("%s ROLE " DBA_ROLE " SUPERUSER LOGIN VALID UNTIL 'infinity' PASSWORD %s",
+						has_admin ? "ALTER" : "CREATE", sql_password(&setup->local, node->password)),
 			has_admin ? "set the password of superuser " DBA_ROLE
 					  : "create the superuser " DBA_ROLE ", for administration and for joining servers");
 	if (!node->is_physical && sql_is_true(&setup->local, "SELECT to_regrole('" APPLICATION_ROLE "') IS NULL"))
