@@ -57,6 +57,10 @@ is( $cluster->try($first, q{
 		SELECT paxos_put('copy', value) FROM paxoskv.data; COMMIT})->{err},
 	'', 'a serializable query on keys commits beside old nodes');
 
+# With so few worker slots, an old node has a problem of its own.
+my $other_problems = q{SELECT string_agg(problem, ' ') FROM paxos_health() WHERE "check" <> 'workers'};
+$cluster->comes_to_show($_, $other_problems, '', "node $_ hears both versions, and reports no difference between them") for $first, $others[0];
+
 $cluster->expect_snapshot($cluster->secondaries);
 $cluster->resync($_, 'orders') for $cluster->secondaries;
 $cluster->is_same_everywhere('after a snapshot for each version');
