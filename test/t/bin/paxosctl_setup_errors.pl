@@ -126,6 +126,11 @@ my $continued = "hostssl all +paxoskv_app \\\r\n 10.2.0.0/16 scram-sha-256";
 PaxosKV::Cluster::write_lines("$data/more.rules", $continued);
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", @other_rules, $cluster->node(1)->pg_version >= 16 ? 'include more.rules' : $continued);
 like($cluster->ctl(@join, '--dry-run', tls('node')), qr/^0 .*\+paxoskv_app +10\.2\.0\.0/s, 'a rule that is continued or included is copied');
+PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split(/\n/, $rules), 'host postgres all 10.3.0.0/16 ldap ldapserver=x ldapbasedn=x ldapbindpasswd=hidden');
+like($cluster->ctl(@join, '--dry-run', tls('node')), qr/\A0 (?!.*hidden).*\+ host postgres all 10\.3/s, "... and so is another database's, without showing its secret");
+$cluster->query(2, 'CREATE DATABASE billing');
+like($cluster->ctl(@join, '--dry-run', tls('node')), qr/\A0 (?=.*keeps its own rules)(?!.*(- host|10\.3\.0)).*\+ hostssl \S+ \+paxoskv_app/s, 'a server with other databases keeps its rules');
+$cluster->query(2, 'DROP DATABASE billing');
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
 # Server 2 is left asking to join, which must not get it admitted in place of server 3.
@@ -134,6 +139,10 @@ $cluster->node(2)->restart;
 like($cluster->set_up(3, 'join', '-y', tls('node')), qr/^0 .*This server is node 3/s, 'another server joins meanwhile');
 like($cluster->ctl(@join, '-y'), qr/^0 .*This server is node 2.*healthy/s, '... and then the first resumes');
 is($cluster->query(2, "SELECT count(*) FROM pg_hba_file_rules WHERE address = '10.1.0.0'"), 2, '... admitting the same clients');
+
+my $services = $files->write('services', "$text\n[billing]\nhost=elsewhere\n");
+like($cluster->ctl(2, 'join', $services, '-y') . slurp_file($services), qr/^0 .*\[billing\]/s, 'join keeps the other services of a join file');
+refuses('renewing with a certificate from another CA', 'cannot use certificate', 2, 'renew', tls('foreign', 'other'));
 
 like($cluster->ctl(1, 'replicate', '--role', 'app', '-y'), qr/^0 /, 'an empty database is replicated');
 $cluster->as_app('CREATE TABLE t AS SELECT 1');
@@ -160,6 +169,7 @@ $cluster->plain_server(1, @patient, "shared_preload_libraries = 'paxoskv'", "pax
 like(slurp_file($file), qr/^port=\d+,\d+/m, 'the join file lists more than the first node');
 like($cluster->ctl(2, 'init', $files->file('new.join')), qr/already a member.*is ready/s, 'any member writes a new one');
 like(slurp_file($files->file('new.join')), qr/^port=\d+,\d+,\d+$/m, '... with all nodes');
+refuses('a service file that includes a join file', 'is not a join file', 2, 'init', $files->write('services', "[billing]\n$text"));
 refuses("a lost member's address", 'adding --force', 1, 'join', $file, $cluster->address(1));
 like($cluster->set_up(1, 'join', '-y', '--force', tls('node')), qr/^0 .*This server is node 1.*healthy/s, '... is taken over with --force');
 $cluster->is_same_everywhere('after that');

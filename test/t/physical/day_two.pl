@@ -124,7 +124,11 @@ subtest 'restoring' => sub {
 	comes_true(1, 'SELECT NOT pg_is_in_recovery()');
 	is(on(1, $rows, 'shop') . ' ' . on(1, $keys), '0123456 after before last leased', 'a restore to the latest state has everything');
 	like(application($rows, 1), qr/Connection refused/, '... and is closed to applications');
+	my $own_settings = slurp_file(data(1) . '/paxoskv.conf');
+	$cluster->node(1)->adjust_conf('paxoskv.conf', 'paxoskv.join', undef);
 	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^2 .*former cluster is still running/s, 'it does not become a cluster while the old one runs');
+	like($cluster->ctl(1, 'leave', '--keep', '-y'), qr/^2 .*former cluster is still running/s, '... nor an open server');
+	PaxosKV::Cluster::write_lines(data(1) . '/paxoskv.conf', split /\n/, $own_settings);
 	$cluster->node($_)->stop('immediate') for 2, 3;
 
 	restore('--type=time', "--target='$moment'");
@@ -142,6 +146,8 @@ subtest 'restoring' => sub {
 subtest 'a lost majority' => sub {
 	application('INSERT INTO fruit VALUES (7)');
 	comes_true(1, 'SELECT bool_and(flush_lsn = pg_current_wal_flush_lsn()) FROM pg_stat_replication');
+	# Physical mode has overridden these so far.
+	$cluster->node(2)->append_conf('postgresql.auto.conf', "recovery_target_time = '$moment'\nsynchronous_standby_names = 'gone'\nmax_wal_senders = 1");
 	$cluster->kill($_) for 1, 3;
 	comes_true(2, 'SELECT NOT quorum AND (SELECT count(*) = 1 FROM paxoskv.nodes WHERE connected) FROM paxos_status()');
 	like($cluster->ctl(2, 'leave', '--keep', '-y'), qr/^2 .*A majority is lost/s, 'the survivor does not take over unasked');
@@ -169,6 +175,8 @@ subtest 'leaving' => sub {
 	is(application('INSERT INTO fruit VALUES (9) RETURNING inet_server_port()'), $cluster->node(3)->port, 'the same connection string leads to the kept server');
 	is(on(3, 'SHOW shared_preload_libraries; SELECT count(*) FROM pg_replication_slots'), "\n0", '... which is a plain one');
 	is(join(' ', grep { -e } map { data(3) . "/$_" } qw(paxoskv paxoskv.conf paxoskv_credentials/secret)), '', '... without the files of a node');
+	unlike(slurp_file(data(3) . '/postgresql.conf'), qr/archive-push/, '... whose commands stay out of the public file');
+	like(on(3, 'SHOW archive_command'), qr/archive-push/, '... but in effect');
 	like($cluster->ctl(3, 'leave', '-y'), qr/^0 /, 'a repeated command');
 	is(application('SELECT 1'), 1, '... does not close it');
 };
@@ -185,6 +193,16 @@ subtest 'a major upgrade' => sub {
 	$new->start;
 	like($cluster->set_up(4, 'init', '--physical', '-y'), qr/^0 /, 'the upgraded server begins a cluster');
 	is(application($rows, 4) . ' ' . on(4, "SELECT paxos_get('new')"), '012345789 cluster', '... with the rows and keys');
+};
+
+subtest 'closing an isolated primary' => sub {
+	$cluster->node($_)->stop for 1, 2;
+	$cluster->plain_server($_, @patient) for 1, 2;
+	$cluster->set_up($_, 'join', '-y') for 1, 2;
+	$cluster->kill($_) for 1, 2;
+	comes_true(4, 'SELECT NOT quorum FROM paxos_status()');
+	like($cluster->ctl(4, 'leave', '--force', '-y'), qr/^0 /, 'it leaves');
+	is(on(4, 'SELECT pg_is_in_recovery()'), 't', '... and accepts no writes');
 };
 
 done_testing();

@@ -215,7 +215,7 @@ static const char *users_file(struct setup *setup, enum option_id option, const 
 																			  : local_path(setup, path);
 }
 
-static void check_users_files(struct tls_files files, const struct node_spec *node)
+static void check_users_files(struct setup *setup, struct tls_files files, const struct node_spec *node)
 {
 	struct identity identity;
 	struct stat status;
@@ -225,7 +225,7 @@ static void check_users_files(struct tls_files files, const struct node_spec *no
 		setup_fail("--tls-cert, --tls-key and --tls-ca must be given together");
 	identity = (struct identity){read_required_file(files.certificate), read_required_file(files.key)};
 	flaw = find_flaw(identity, read_required_file(files.ca), node->address.host);
-	if (flaw == NULL && node->members != NULL)
+	if (flaw == NULL && (node->members != NULL || setup->is_renewing))
 		flaw = find_flaw(identity, node->ca_certificate, node->address.host);
 	if (flaw != NULL)
 		setup_fail("cannot use certificate \"%s\": %s\nHINT:  It must be from the cluster's CA, and have "
@@ -249,7 +249,7 @@ struct tls_files certificates_plan(struct setup *setup, const struct node_spec *
 
 	if (files.certificate != NULL || files.key != NULL || files.ca != NULL)
 	{
-		check_users_files(files, node);
+		check_users_files(setup, files, node);
 		return files;
 	}
 	files = (struct tls_files){local_credential(setup, "server.crt"), local_credential(setup, "server.key"),

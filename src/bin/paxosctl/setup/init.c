@@ -97,19 +97,15 @@ static const char *configured_or(struct setup *setup, const char *name, const ch
 	return value[0] != '\0' ? value : fallback;
 }
 
-/* A restored server still has its node's configuration, and applications still list that node's address. */
-static void check_former_members(struct setup *setup)
+/* Clients may trust the CA, and pg_upgradecluster leaves it in the old version's directory. */
+static const char *read_ca_file(struct setup *setup, const char *name)
 {
-	const char *members = local_configured(setup, "paxoskv.join");
+	const char *configured = local_path(setup, local_configured(setup, "paxoskv.tls_ca_file"));
 
-	for (const char *member; (member = next_item(&members, ',')) != NULL;)
-		if (setup->arguments->option[OPTION_FORCE] == NULL &&
-			connection_probe(address_parse(member).host, address_parse(member).port) == NULL)
-			setup_fail(
-				"a node of this server's former cluster is still running at \"%s\"\n"
-				"DETAIL:  An application that lists both servers could write to both.\n"
-				"HINT:  Stop all of that cluster's servers. If no application knows this one, add --force.",
-				member);
+	if (strstr(configured, CREDENTIALS_DIRECTORY "/") == NULL ||
+		local_has_file(setup, local_credential(setup, "ca.crt")))
+		return read_optional_file(local_credential(setup, name));
+	return read_optional_file(keep_format("%s%s", directory_of(configured), name));
 }
 
 /* Such an application works until the first failover. */
@@ -151,14 +147,14 @@ static struct node_spec describe_first_node(struct setup *setup, const char *dat
 		.is_physical = is_physical(setup),
 		.relay_roles = local_configured(setup, "paxoskv.relay_roles"),
 		.password = password != NULL ? password : random_hex(24),
-		.ca_certificate = read_optional_file(local_credential(setup, "ca.crt")),
-		.ca_key = read_optional_file(local_credential(setup, "ca.key"))};
+		.ca_certificate = read_ca_file(setup, "ca.crt"),
+		.ca_key = read_ca_file(setup, "ca.key")};
 
 	node.forgets_cluster = node.is_physical && !local_runs_physical_mode(setup) &&
 						   (setup->local.version[0] != '\0' || local_is_preloaded(setup) ||
 							local_has_file(setup, RESTORED_FILE));
 	if (node.forgets_cluster)
-		check_former_members(setup);
+		network_check_former_members(setup);
 	else if (strchr(peers, ',') != NULL || local_configured(setup, "paxoskv.join")[0] != '\0')
 		setup_fail("this server is already configured for a cluster, in paxoskv.peers or paxoskv.join\n"
 				   "HINT:  To join that cluster, run \"paxosctl join\". If it is gone for good, remove those "

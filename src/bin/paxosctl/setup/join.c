@@ -37,15 +37,25 @@ static void connect_to_member(struct setup *setup)
 
 	for (int i = 0; i < setup->member.n_nodes; i++)
 	{
-		const struct node *tried = &setup->member.nodes[setup->member.at];
+		struct connection *member = &setup->member;
 
-		if (sql_try(&setup->member, "SELECT") != NULL)
+		connection_pin(member, i);
+		/* A listed server may have left the cluster, or be the one that is joining. */
+		if (sql_try(member, "SELECT") == NULL)
+		{
+			/* A refusal tells more than the silence of another host. */
+			if (member->nodes[i].trouble != NULL &&
+				(node->trouble == NULL || strstr(node->trouble, DBA_ROLE) == NULL))
+				node = &member->nodes[i];
+		}
+		else if (i == member->n_nodes - 1 ||
+				 first_value(sql_try(
+					 member, "SELECT role NOT IN ('joining', 'removed') FROM @paxos_status()"))[0] == 't')
 			return;
-		/* A refusal tells more than the silence of another host. */
-		node = tried;
-		if (strstr(node->trouble, DBA_ROLE) != NULL && strstr(node->trouble, "cannot accept") == NULL)
-			break;
 	}
+	if (node->trouble == NULL)
+		setup_fail("none of the servers in the join file is a member\nHINT:  Run \"paxosctl init FILE\" on a "
+				   "member.");
 	if (strstr(node->trouble, "pg_hba.conf") != NULL)
 		hint = "Admit this machine by running \"paxosctl init FILE --clients NETWORK\" on that server.";
 	else if (strstr(node->trouble, DBA_ROLE) != NULL)

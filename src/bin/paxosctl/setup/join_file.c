@@ -9,17 +9,18 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "say.h"
 #include "setup.h"
 
 #define MAGIC "# paxoskv join file, format "
 #define FORMAT 1
+#define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 
 /* Returns 0 if the text is not that of a join file. */
 static int format_of(const char *text)
 {
-	const char *magic = strstr(text, MAGIC);
-
-	return magic != NULL ? atoi(magic + strlen(MAGIC)) : 0;
+	text += strspn(text, BYTE_ORDER_MARK " \t\r\n");
+	return strncmp(text, MAGIC, strlen(MAGIC)) == 0 ? atoi(text + strlen(MAGIC)) : 0;
 }
 
 static void prepare_login(struct connection *connection, const char *addresses, const char *database,
@@ -66,12 +67,28 @@ const char *list_sql_addresses(struct connection *member)
 
 /* ---------------------------------------------------------------- writing */
 
+/* As a service file, it may have got other services or options. */
+static bool has_users_lines(const char *text)
+{
+	static const char ours[] =
+		" [paxoskv] [paxoskv_primary] host port dbname password connect_timeout user=" DBA_ROLE
+		" sslmode=require channel_binding=require target_session_attrs=read-write options=-c "
+		"paxoskv.relay=off ";
+
+	text += strspn(text, BYTE_ORDER_MARK);
+	for (const char *line; (line = next_item(&text, '\n')) != NULL;)
+		if (line[0] != '\0' && line[0] != '#' && strstr(ours, keep_format(" %s ", line)) == NULL &&
+			strstr(ours, keep_format(" %s ", next_item(&line, '='))) == NULL)
+			return true;
+	return false;
+}
+
 bool join_file_is_writable(const char *path)
 {
 	struct stat status;
 
 	return lstat(path, &status) == 0 && S_ISREG(status.st_mode) && eaccess(path, W_OK) == 0 &&
-		   eaccess(directory_of(path), W_OK) == 0;
+		   eaccess(directory_of(path), W_OK) == 0 && !has_users_lines(read_required_file(path));
 }
 
 void join_file_check_path(const char *path)
@@ -82,6 +99,8 @@ void join_file_check_path(const char *path)
 	if (lstat(path, &status) == 0 &&
 		(!S_ISREG(status.st_mode) || ((old = read_required_file(path))[0] != '\0' && format_of(old) == 0)))
 		setup_fail("\"%s\" exists, and is not a join file\nHINT:  Choose another name.", path);
+	if (lstat(path, &status) == 0 && has_users_lines(read_required_file(path)))
+		complain("WARNING:  \"%s\" has lines of your own, which will be lost", path);
 	setup_check(eaccess(directory_of(path), W_OK) == 0, "create", path);
 }
 

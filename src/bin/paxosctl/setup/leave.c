@@ -96,6 +96,8 @@ static const char *check_node(struct setup *setup, struct departure *departure)
 /* The server has been restored, has left already, or is a node that never got the cluster's data. */
 static void check_plain_server(struct setup *setup, const struct departure *departure)
 {
+	if (departure->keeps && local_has_file(setup, RESTORED_FILE))
+		network_check_former_members(setup);
 	if (departure->keeps && local_has_file(setup, "recovery.signal"))
 		local_plan_end_of_recovery(setup);
 	else if (departure->keeps && !departure->is_forced && local_is_standby(setup))
@@ -161,7 +163,10 @@ static void plan_server(struct setup *setup, const struct departure *departure)
 		setup_fail(
 			"the server would no longer accept this connection\nHINT:  Connect through its Unix socket.");
 	rules_plan_leaving(setup);
-	settings_plan_leaving(setup);
+	settings_plan_leaving(setup, departure->is_physical);
+	/* A primary that could not hand over would start as a primary again. */
+	if (departure->is_physical && !departure->keeps)
+		plan_signal(setup, "standby.signal");
 	if (departure->keeps || departure->is_physical)
 		settings_plan_closed(setup, !departure->keeps);
 	if (strstr(sql_setting(&setup->local, "shared_preload_libraries"), "paxoskv") != NULL)

@@ -67,6 +67,31 @@ void network_check_member(struct address address)
 				   address_text(address), error, address.port);
 }
 
+/* Applications still list a restored server as one of its former nodes.  Its configuration may name only some of the others. */
+void network_check_former_members(struct setup *setup)
+{
+	static const char last_members[] =
+		"SELECT concat(voters, ',', copying) FROM paxoskv.configurations ORDER BY epoch DESC LIMIT 1";
+	const char *members = keep_format("%s,%s,%s", local_configured(setup, "paxoskv.join"),
+									  local_configured(setup, "paxoskv.peers"),
+									  first_value(sql_try(&setup->local, last_members)));
+
+	if (setup->arguments->option[OPTION_FORCE] != NULL)
+		return;
+	for (const char *item; (item = next_item(&members, ',')) != NULL;)
+	{
+		const char *member = strchr(item, '=') != NULL ? strchr(item, '=') + 1 : item;
+
+		if (member[0] != '\0' &&
+			connection_probe(address_parse(member).host, address_parse(member).port) == NULL)
+			setup_fail(
+				"a node of this server's former cluster is still running at \"%s\"\n"
+				"DETAIL:  An application that lists both servers could write to both.\n"
+				"HINT:  Stop all of that cluster's servers. If no application knows this one, add --force.",
+				member);
+	}
+}
+
 /* SQL cannot open a connection, so the member runs its own pg_isready.  Returns whether a PostgreSQL server has answered. */
 static bool ping_from_member(struct connection *member, struct address address)
 {

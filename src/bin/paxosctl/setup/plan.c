@@ -95,7 +95,12 @@ void plan_splice(struct setup *setup, const char *path, const char *start, const
 void plan_show_line(struct setup *setup, const char *path, char sign, const char *line)
 {
 	struct file_change *change = find_configuration(&setup->plan, path);
+	/* These options of pg_hba.conf are secrets. */
+	const char *secret = strstr(line, "ldapbindpasswd") != NULL ? strstr(line, "ldapbindpasswd")
+																: strstr(line, "radiussecrets");
 
+	if (secret != NULL)
+		line = keep_format("%.*s...", (int) (secret - line), line);
 	change->shown = keep_format("%s\n      %c %s", change->shown, sign, line);
 }
 

@@ -110,15 +110,11 @@ void rules_plan_clients(struct setup *setup, const struct node_spec *node)
 
 /* ---------------------------------------------------------------- copying a member's rules */
 
-/* Returns the file and line of each rule that can decide on a remote client of the replicated data, in order. */
-static const PGresult *find_rules(struct connection *server, const struct node_spec *node)
+/* Returns the file and line of each rule for remote clients, in order. */
+static const PGresult *find_rules(struct connection *server)
 {
 	return sql_rows(server,
-					"SELECT " RULE_FILE
-					", line_number FROM pg_hba_file_rules AS r WHERE type <> 'local' AND ($1::boolean"
-					" OR database && ARRAY['all', 'sameuser', 'samerole', 'samegroup', 'replication', $2]"
-					" OR database::text ~ '/')",
-					node->is_physical ? "true" : "false", node->database);
+					"SELECT " RULE_FILE ", line_number FROM pg_hba_file_rules AS r WHERE type <> 'local'");
 }
 
 static const char *skip_to_line(const char *text, const char *number)
@@ -129,9 +125,9 @@ static const char *skip_to_line(const char *text, const char *number)
 }
 
 /* Returns those rules as they are written, one per line. */
-static const char *read_rules(struct connection *server, const struct node_spec *node)
+static const char *read_rules(struct connection *server)
 {
-	const PGresult *rows = find_rules(server, node);
+	const PGresult *rows = find_rules(server);
 	const char *rules = "";
 	const char *text = NULL;
 
@@ -174,15 +170,37 @@ static void copy_user_maps(struct setup *setup)
 		plan_line(setup, sql_setting(&setup->local, "ident_file"), PQgetvalue(rows, i, 0), strlen);
 }
 
+/* Outside physical mode, the server keeps its other databases, whose clients must be neither locked out nor added to. */
+static bool copy_only_our_rules(struct setup *setup, const struct node_spec *node, const char *rules)
+{
+	const char *other = sql_value(&setup->local,
+								  "SELECT min(datname::text) FROM pg_database WHERE NOT datistemplate AND "
+								  "datname NOT IN ('postgres', $1)",
+								  node->database);
+
+	if (node->is_physical || other[0] == '\0')
+		return false;
+	complain(
+		"WARNING:  this server keeps its own rules in pg_hba.conf, because it also has the database \"%s\"\n"
+		"HINT:  Copy any rules that the application needs. \"paxosctl health\" reports differences.",
+		other);
+	for (const char *rule; (rule = next_item(&rules, '\n')) != NULL;)
+		if (strstr(rule, DBA_ROLE) != NULL || strstr(rule, RELAY_ROLE) != NULL)
+			plan_rule(setup, rule, start_of_rules);
+		else if (strstr(rule, "+" APPLICATION_ROLE) != NULL)
+			plan_rule(setup, rule, end_of_rules);
+	return true;
+}
+
 /* A rule of this server's own would admit or reject other clients than the cluster does. */
 static void copy_rules(struct setup *setup, const struct node_spec *node)
 {
-	const char *rules = read_rules(&setup->member, node);
+	const char *rules = read_rules(&setup->member);
 
 	copy_user_maps(setup);
-	if (strcmp(rules, read_rules(&setup->local, node)) == 0)
+	if (strcmp(rules, read_rules(&setup->local)) == 0 || copy_only_our_rules(setup, node, rules))
 		return;
-	disable_rules(setup, find_rules(&setup->local, node));
+	disable_rules(setup, find_rules(&setup->local));
 	for (const char *rule; (rule = next_item(&rules, '\n')) != NULL;)
 		plan_line(setup, sql_setting(&setup->local, "hba_file"), rule, strlen);
 }

@@ -18,14 +18,16 @@
 #define OWN_FILE "paxoskv.conf"
 #define OWN_HEADER "# Written by paxosctl.  Settings in any other file override these.\n"
 /* The settings that tie a server to its cluster. */
-#define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|relay_roles|secret_file)"
+#define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|secret_file)"
+/* Physical mode overrides these.  On a plain server they could stop a recovery early, or make commits wait. */
+#define REPLICATION_SETTINGS                                                                                 \
+	"primary_.*|promote_trigger_file|recovery_(target.*|min_apply_delay)|restore_command|synchronous_"       \
+	"standby_names"
 /* These describe the machine, or its place among other servers. */
 #define UNCOPIED_SETTINGS                                                                                    \
-	"^(" NODE_SETTINGS                                                                                       \
-	"|paxoskv[.](sql_address|tls|suspend_at)|.*(file|_dir|_directory)|port|listen_addresses|"                \
-	"unix_socket_.*|cluster_name|dynamic_shared_memory_type|ssl|ssl_passphrase_.*|primary_.*|recovery_"      \
-	"target.*|"                                                                                              \
-	"restore_command|synchronous_standby_names)$"
+	"^(" NODE_SETTINGS "|" REPLICATION_SETTINGS                                                              \
+	"|paxoskv[.](relay_roles|sql_address|tls|suspend_at)|.*(file|_dir|_directory)|port|listen_addresses|"    \
+	"unix_socket_.*|cluster_name|dynamic_shared_memory_type|ssl|ssl_passphrase_.*)$"
 
 /* ---------------------------------------------------------------- lines */
 
@@ -70,12 +72,17 @@ static const char *find_line(const char *text, const char *name)
 	return found;
 }
 
-/* The settings of applications and extensions can be secrets, and so can commands. */
-static const char *describe_line(const char *name, const char *line)
+/* The settings of applications and extensions can be secrets, and so can commands and connection strings. */
+static bool may_be_secret(const char *name)
 {
 	bool is_custom = strchr(name, '.') != NULL && strncmp(name, "paxoskv.", strlen("paxoskv.")) != 0;
 
-	return is_custom || strstr(name, "_command") != NULL ? keep_format("%s = ...", name) : line;
+	return is_custom || strstr(name, "_command") != NULL || strstr(name, "_conninfo") != NULL;
+}
+
+static const char *describe_line(const char *name, const char *line)
+{
+	return may_be_secret(name) ? keep_format("%s = ...", name) : line;
 }
 
 /* Replaces the last line for a setting, or removes it if the value is NULL.  A line of the user's remains as a comment. */
@@ -147,7 +154,11 @@ static void plan_setting(struct setup *setup, const char *name, const char *valu
 	file = find_file(setup, name);
 	if (!setup->is_leaving)
 		plan_own_file(setup);
-	replace_line(setup, file[0] != '\0' ? file : own_file(setup), name, value);
+	replace_line(setup,
+				 file[0] != '\0'     ? file
+				 : setup->is_leaving ? setup->config_file
+									 : own_file(setup),
+				 name, value);
 }
 
 static void plan_path_setting(struct setup *setup, const char *name, const char *path)
@@ -242,10 +253,13 @@ static void check_no_remote_trust(struct setup *setup)
 				   line);
 }
 
-/* Addresses that the user has chosen are kept. */
+/* Addresses that the user has chosen are kept, also if "leave" has closed the server since. */
 static const char *choose_listen_addresses(struct setup *setup, const char *host)
 {
-	const char *configured = local_configured(setup, "listen_addresses");
+	static const char text[] =
+		"SELECT coalesce(nullif($1, ''), (SELECT setting FROM pg_file_settings WHERE lower(name) = "
+		"'listen_addresses' AND setting <> '' ORDER BY seqno DESC LIMIT 1))";
+	const char *configured = sql_value(&setup->local, text, local_configured(setup, "listen_addresses"));
 	const char *rest = configured;
 
 	for (const char *item; (item = next_item(&rest, ',')) != NULL;)
@@ -356,6 +370,25 @@ void settings_plan_tls(struct setup *setup, struct tls_files files)
 
 /* ---------------------------------------------------------------- leaving */
 
+/* On Debian, everyone can read postgresql.conf. */
+static void move_secrets(struct setup *setup)
+{
+	const PGresult *rows =
+		sql_rows(&setup->local, "SELECT lower(name), setting FROM pg_file_settings WHERE sourcefile = $1",
+				 own_file(setup));
+
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		const char *name = PQgetvalue(rows, i, 0);
+
+		if (!may_be_secret(name) || find_line(plan_text(setup, own_file(setup)), name) == NULL)
+			continue;
+		replace_line(setup, own_file(setup), name, NULL);
+		if (strcmp(find_file(setup, name), own_file(setup)) == 0)
+			replace_line(setup, local_path(setup, AUTOMATIC_FILE), name, PQgetvalue(rows, i, 1));
+	}
+}
+
 /* Applications still depend on the addresses and certificates, and the data on the worker slots and paxoskv.database. */
 static void dissolve_own_file(struct setup *setup)
 {
@@ -366,6 +399,7 @@ static void dissolve_own_file(struct setup *setup)
 
 	if (next_item(&rest, '\n') == NULL || (start != text && start[-1] != '\n'))
 		return;
+	move_secrets(setup);
 	own = plan_text(setup, own_file(setup));
 	plan_show_line(setup, setup->config_file, '+',
 				   "the remaining lines of " OWN_FILE ", in place of its include");
@@ -374,11 +408,26 @@ static void dissolve_own_file(struct setup *setup)
 	plan_removal(setup, own_file(setup));
 }
 
-void settings_plan_leaving(struct setup *setup)
+/* The server starts as a standby once more, which needs the values that physical mode has raised. */
+static void keep_raised_settings(struct setup *setup)
+{
+	const PGresult *rows =
+		sql_rows(&setup->local, "SELECT name, setting FROM pg_settings WHERE source = 'override' AND context "
+								"= 'postmaster' AND name ~ '^(max_|hot_standby$|wal_level$)'");
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		plan_setting(setup, PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));
+}
+
+/* The user's own list of relayed roles stays, for a cluster that the server may begin later. */
+void settings_plan_leaving(struct setup *setup, bool is_physical)
 {
 	const PGresult *rows =
 		sql_rows(&setup->local,
-				 "SELECT sourcefile, lower(name) FROM pg_file_settings WHERE name ~* '^" NODE_SETTINGS "$'");
+				 "SELECT sourcefile, lower(name) FROM pg_file_settings WHERE name ~* '^" NODE_SETTINGS "$'"
+				 " OR ($1::boolean AND name ~* '^(" REPLICATION_SETTINGS ")$')"
+				 " OR (lower(name) = 'paxoskv.relay_roles' AND setting ~ '" APPLICATION_ROLE "')",
+				 is_physical ? "true" : "false");
 	const char *libraries = local_configured(setup, "shared_preload_libraries");
 	const char *others = "";
 
@@ -389,6 +438,8 @@ void settings_plan_leaving(struct setup *setup)
 		plan_setting(setup, "shared_preload_libraries", others);
 	for (int i = 0; i < PQntuples(rows); i++)
 		replace_line(setup, PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1), NULL);
+	if (is_physical)
+		keep_raised_settings(setup);
 	dissolve_own_file(setup);
 }
 

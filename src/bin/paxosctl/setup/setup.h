@@ -250,11 +250,14 @@ struct address address_of_node(const struct setup *setup, const char *fallback);
 const char *address_text(struct address address);
 struct address address_for_sql(struct setup *setup, const char *host);
 void network_check_member(struct address address);
+/* Fails if a node of the cluster that the data or the configuration came from is running. */
+void network_check_former_members(struct setup *setup);
 /* Checks that the address leads to a free port of this machine, from the member if there is one. */
 void network_check_own(struct setup *setup, struct address address);
 void network_check_sql_port(struct setup *setup, const char *host);
 
 /* join_file.c */
+/* False if the file has lines of the user's, which writing it would lose. */
 bool join_file_is_writable(const char *path);
 void join_file_check_path(const char *path);
 /* Fails if the server rejects the password.  Uses setup->member. */
@@ -289,7 +292,7 @@ const PGresult *settings_read_members(struct setup *setup, bool is_physical);
 void settings_plan_copies(struct setup *setup, const struct node_spec *node);
 void settings_plan_node(struct setup *setup, const struct node_spec *node);
 void settings_plan_tls(struct setup *setup, struct tls_files files);
-void settings_plan_leaving(struct setup *setup);
+void settings_plan_leaving(struct setup *setup, bool is_physical);
 /* A closed server accepts no TCP connections. */
 void settings_plan_closed(struct setup *setup, bool is_closed);
 
