@@ -6,8 +6,9 @@ jobs:
   - name: paxoskv
     interval: 15s
     connections:
-      # Debian's service runs as the system user postgres, so peer authentication requires that role.
-      - postgres:///postgres?host=/var/run/postgresql&user=postgres&role=pg_monitor&sslmode=disable
+      # Debian's service runs as the system user postgres, so peer authentication requires that role.  With
+      # another schema in the search path, whoever can create functions there could run them as that superuser.
+      - postgres:///postgres?host=/var/run/postgresql&user=postgres&role=pg_monitor&search_path=pg_catalog&sslmode=disable
     queries:
       - name: paxoskv_node
         help: "see postgres_exporter.yaml"
@@ -37,7 +38,7 @@ jobs:
         query: |
           SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, r.role,
             (r.role = s.role)::int AS active
-          FROM paxos_status() AS s, unnest('{leader, follower, candidate, starting, unformed, joining, leaving, removed, outsider, fenced,
+          FROM public.paxos_status() AS s, unnest('{leader, follower, candidate, starting, unformed, joining, leaving, removed, outsider, fenced,
             damaged, dormant}'::text[]) AS r (role)
       - name: paxoskv_call
         help: "see postgres_exporter.yaml"

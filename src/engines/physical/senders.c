@@ -215,7 +215,7 @@ static void override_settings(void)
 	static const WorkerSetting settings[] = {{"role", "none"},           {"search_path", "pg_catalog"},
 											 {"event_triggers", "off"},  {"idle_session_timeout", "0"},
 											 {"statement_timeout", "0"}, {"transaction_timeout", "0"},
-											 {"lock_timeout", "0"}};
+											 {"lock_timeout", "0"},      {"local_preload_libraries", ""}};
 
 	worker_apply_settings(settings, lengthof(settings));
 }

@@ -216,6 +216,8 @@ static const struct
 	 "See pg_stat_archiver and the server log on that node. Until this is fixed, the archive lacks the "
 	 "latest "
 	 "commits, and pg_wal grows."},
+	{VITAL_RELOAD_FAILED, "configuration", "has rejected its configuration files, and may not start again",
+	 "Correct the error that its server log names, and reload."},
 	{VITAL_LISTENS_LOCALLY, "configuration", "cannot be reached by the other nodes while it is the primary",
 	 "Add its network address to listen_addresses, and restart it."},
 };

@@ -195,7 +195,9 @@ static void add_settings(StringInfo text)
 		bool is_custom = (setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0;
 		uint64 hash;
 
-		if (is_custom ? is_default : !is_compared(setting))
+		/* CloudNativePG gives each server a hash of its own configuration. */
+		if (is_custom ? is_default || strncmp(setting->name, "cnpg.", strlen("cnpg.")) == 0
+					  : !is_compared(setting))
 			continue;
 		hash = hash_value(setting, configured_value(setting, lines));
 		if (!is_custom)

@@ -72,7 +72,8 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 {
 	VitalsBoard *board = &paxos_shared->state.vitals;
 	uint32 vitals = VITAL_REPORTED | VITAL_TELLS_CONFIGURATION | pg_atomic_read_u32(&board->measured) |
-					pg_atomic_read_u32(&board->physical) | status_vitals();
+					pg_atomic_read_u32(&board->physical) | pg_atomic_read_u32(&board->reload) |
+					status_vitals();
 	int replay = (int) pg_atomic_read_u32(&primary_board->workers[REPLAY_WORKER]);
 
 	if (primary_active_term() != 0 && pg_atomic_read_u32(&primary_board->is_draining) == 0)

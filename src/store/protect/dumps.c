@@ -20,6 +20,7 @@
 #include "utils/rls.h"
 
 #include "libs/command/partitions.h"
+#include "store/catalog/predefined_roles.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/privileges.h"
 #include "store/engine/applied_tables.h"
@@ -124,6 +125,9 @@ PlannedStmt *protect_omit_from_dump(PlannedStmt *statement, const char *text)
 		return statement;
 	is_keys = is_own_table(source, KEYS);
 	if (is_keys ? !omits_keys() : !is_own_table(source, DEFINITIONS) || may_select(DEFINITIONS))
+		return statement;
+	/* People choose these roles for a backup job, which must not succeed with a part of the data. */
+	if (user_has_role(BACKUP_ROLE) || user_has_role(ADMIN_ROLE))
 		return statement;
 	statement = copyObject(statement);
 	if (IsA(statement->utilityStmt, LockStmt))

@@ -61,9 +61,21 @@ static bool is_data_disk_low(void)
 	return is_disk_low(DatabasePath != NULL ? DatabasePath : "base") || is_disk_low(XLOGDIR);
 }
 
-/* Any role can raise this SQLSTATE, so it only prompts a measurement. */
+/* The server then keeps its old rules, certificate or settings, and could not start again.  Only these messages tell of that. */
+static void note_reload(const char *message)
+{
+	if (strcmp(message, "received SIGHUP, reloading configuration files") == 0)
+		pg_atomic_write_u32(&paxos_shared->state.vitals.reload, 0);
+	else if (strstr(message, " was not reloaded") != NULL ||
+			 strstr(message, "; no changes were applied") != NULL)
+		pg_atomic_write_u32(&paxos_shared->state.vitals.reload, VITAL_RELOAD_FAILED);
+}
+
 void vitals_note_error(const ErrorData *error)
 {
+	if (!IsUnderPostmaster && paxos_shared != NULL && error->message_id != NULL)
+		note_reload(error->message_id);
+	/* Any role can raise this SQLSTATE, so it only prompts a measurement. */
 	if (error->sqlerrcode == ERRCODE_DISK_FULL && DatabasePath != NULL && is_data_disk_low())
 		(void) pg_atomic_fetch_or_u32(&paxos_shared->state.vitals.measured, VITAL_DATA_DISK_LOW);
 }

@@ -39,7 +39,9 @@ typedef enum Vital
 	VITAL_CATCHES_UP = 1 << 22, /* but has not reached the primary since it began to */
 	VITAL_CLONES = 1 << 23,
 	VITAL_ARCHIVING_FAILS = 1 << 24,
-	VITAL_LISTENS_LOCALLY = 1 << 25
+	VITAL_LISTENS_LOCALLY = 1 << 25,
+	/* This one occurs in all modes. */
+	VITAL_RELOAD_FAILED = 1 << 26
 } Vital;
 
 /*
@@ -63,6 +65,7 @@ typedef struct VitalsBoard
 	pg_atomic_uint32 physical;         /* the WAL keeper: the Vitals of physical mode, */
 	pg_atomic_uint64 wal_limit;        /* and these two of struct state_details */
 	pg_atomic_uint64 replay_lag_ms;
+	pg_atomic_uint32 reload; /* the postmaster: VITAL_RELOAD_FAILED, or 0 */
 } VitalsBoard;
 
 /*
@@ -70,7 +73,7 @@ typedef struct VitalsBoard
  * standby in physical mode, the WAL keeper does.
  */
 extern void vitals_measure(void);
-/* Called for each error that is logged, so that a full disk is known by the time that a client fails on it. */
+/* Called for each message that is logged.  So a full disk is known by the time that a client fails on it. */
 extern void vitals_note_error(const ErrorData *error);
 /* Has the consensus worker ask all members.  Their answers are in the StateBoard once vitals_answered has reached the result. */
 extern uint64 vitals_ask(void);

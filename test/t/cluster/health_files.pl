@@ -88,7 +88,11 @@ set_rules(3, @rules);
 comes_to_be_healthy($cluster, 2);
 set_rules(3, reverse @rules);
 differs('pg_hba.conf', 'so does the order');
+set_rules(3, @rules, 'local other all perr');
+comes_to_report($cluster, 2, '\Adegraded 3 configuration Node 3 has rejected its configuration files.*\z', 'a broken rule counts wherever it is');
 set_rules(3, @rules);
+set_settings($_, "cnpg.config_sha256 = $_") for 1 .. 3;
+comes_to_be_healthy($cluster, 2, "... until it is corrected; CloudNativePG's own settings do not count");
 
 $cluster->query(1, 'SELECT paxos_alter_node(3, voter => false)');
 set_settings(3, "timezone = 'Asia/Tokyo'", certificate('paxoskv.tls', 'soon'));

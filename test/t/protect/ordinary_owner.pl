@@ -39,6 +39,7 @@ subtest 'pg_dump' => sub {
 	isnt((dump_as('app', '-Fd', '-j2', '-f', "$directory/parallel"))[0], 'failed', 'works in parallel');
 	like((dump_as('app', '--inserts', '--exclude-schema=paxoskv'))[0], qr/VALUES \('pear'\)/, 'works with --inserts as the manual says');
 	like((dump_as('none'))[0], qr/^default\ttoken\thidden\t/m, "a superuser's dump has the keys");
+	like(join('', dump_as($_)), qr/\Afailed.*permission denied/s, "fails for $_, which a backup job might use") for qw(paxoskv_backup paxoskv_admin);
 	is($cluster->try_as_app($_)->{state}, '42501', "the owner still cannot run $_")
 	  for 'TABLE paxoskv.kv', 'COPY (SELECT key FROM paxoskv.kv) TO stdout', 'BEGIN; LOCK paxoskv.kv IN ACCESS SHARE MODE NOWAIT';
 };

@@ -118,13 +118,14 @@ static void check_role(struct application *application)
 				   role);
 }
 
-/* Only a database that "init" has created changes hands, and only while it has no tables and still belongs to a superuser. */
+/* Only a database that "init" has created changes hands, and only while it has no tables or keys, and still belongs to a superuser. */
 static bool is_database_unclaimed(const struct application *application)
 {
 	return sql_is_true(application->primary,
 					   "SELECT rolsuper AND shobj_description(d.oid, 'pg_database') = " NEW_DATABASE_COMMENT
 					   " AND NOT EXISTS (SELECT FROM pg_namespace AS n WHERE nspname !~ "
 					   "'^(pg_|(information_schema|paxoskv)$)' AND " HAS_TABLES ")"
+					   " AND NOT EXISTS (SELECT FROM paxoskv.kv WHERE partition !~ '^paxos(kv:|ctl_)')"
 					   " FROM pg_database AS d JOIN pg_roles AS r ON r.oid = datdba"
 					   " WHERE datname = current_database()");
 }
