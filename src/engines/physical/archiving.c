@@ -12,9 +12,13 @@
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
+#include "storage/fd.h"
 
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
+
+/* Only the oldest segments of a backlog can be in the archive already, and a failover cannot wait for all of it to be rewritten. */
+#define CLEARED_SEGMENTS_MAX 16
 
 /* The segment that contains a fork is complete only on the new timeline, so the last byte decides. */
 static char *segment_name(XLogSegNo segment, List *history)
@@ -24,6 +28,34 @@ static char *segment_name(XLogSegNo segment, List *history)
 	XLogFileName(name, tliOfPointInHistory((segment + 1) * wal_segment_size - 1, history), segment,
 				 wal_segment_size);
 	return name;
+}
+
+static bool has_wal_page(int file, XLogSegNo segment, int offset)
+{
+	XLogPageHeaderData header;
+
+	return pread(file, &header, sizeof(header), offset) != sizeof(header) ||
+		   header.xlp_pageaddr == segment * wal_segment_size + offset;
+}
+
+/*
+ * After a switch record, replay moves on without waiting for the zeros that fill the segment, so a standby may still have the end of a
+ * recycled file there.  An archive that has the primary's copy would reject this one for good.  Returns whether the segment has such an end.
+ */
+static bool clear_padding(const char *name, XLogSegNo segment)
+{
+	static const char zeros[XLOG_BLCKSZ];
+	int file = OpenTransientFile(psprintf(XLOGDIR "/%s", name), O_RDWR);
+	bool is_padded = file >= 0 && !has_wal_page(file, segment, wal_segment_size - XLOG_BLCKSZ);
+	int offset = 0;
+
+	while (is_padded && has_wal_page(file, segment, offset))
+		offset += XLOG_BLCKSZ;
+	while (is_padded && offset < wal_segment_size && pwrite(file, zeros, XLOG_BLCKSZ, offset) == XLOG_BLCKSZ)
+		offset += XLOG_BLCKSZ;
+	if (file >= 0)
+		(void) CloseTransientFile(file);
+	return is_padded;
 }
 
 /* Returns false if this node does not have the file. */
@@ -43,11 +75,16 @@ void archiving_take_over(const struct control *control)
 	XLogSegNo first = control->archived_lsn != 0 ? Min(control->archived_lsn / wal_segment_size, end) : end;
 	TimeLineID timeline = control->fork.timeline;
 	XLogSegNo missing = 0;
+	int n_cleared = 0;
 	char name[MAXFNAMELEN];
 	List *history;
 
 	if (!XLogArchivingActive())
 		return;
+	/* PostgreSQL would archive this as a partial segment.  No restore reads those, and two winners' copies can differ under one name. */
+	XLogFileName(name, timeline, end, wal_segment_size);
+	if (XLogSegmentOffset(control->fork.lsn, wal_segment_size) != 0)
+		XLogArchiveForceDone(name);
 	history = readTimeLineHistory(timeline);
 	/* The archiver takes history files first, so it has those of all timelines of which it has a segment. */
 	if (control->archived_lsn != 0)
@@ -58,8 +95,12 @@ void archiving_take_over(const struct control *control)
 		(void) queue(name);
 	}
 	for (XLogSegNo segment = first; segment < end; segment++)
+	{
+		if (n_cleared < CLEARED_SEGMENTS_MAX)
+			n_cleared += clear_padding(segment_name(segment, history), segment);
 		if (!queue(segment_name(segment, history)))
 			missing = segment;
+	}
 	if (missing != 0)
 		ereport(WARNING,
 				(errmsg("the WAL archive may lack segments up to %s", segment_name(missing, history)),

@@ -356,6 +356,7 @@ bool postmaster_runs_restored_data(void)
 	override("listen_addresses", "");
 	override("archive_command", "");
 	override("archive_library", "");
+	(void) raise_resources(false);
 	ereport(LOG, (errmsg("paxoskv is inactive, because this server was restored from a backup"),
 				  errdetail("The server accepts only local connections, and archives no WAL."),
 				  errhint("To make it a new cluster, run \"paxosctl init --physical\". To keep it as a plain "

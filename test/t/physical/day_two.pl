@@ -31,7 +31,7 @@ sub run_pgbackrest
 {
 	my ($id, $command, @options) = @_;
 	my $node = $cluster->node($id);
-	push @options, '--pg1-port=' . $node->port, '--pg1-socket-path=' . $node->host if $command ne 'restore';
+	push @options, '--pg1-port=' . $node->port, '--pg1-socket-path=' . $node->host if $command !~ /^(restore|archive-push)/;
 	return system_or_bail('sh', '-c', "$pgbackrest --pg1-path=" . $node->data_dir . " @options $command");
 }
 
@@ -79,7 +79,18 @@ subtest 'adopting a server' => sub {
 my ($moment, $revision);
 subtest 'failovers' => sub {
 	append_to_file("$files/outage", '');
-	on(1, "INSERT INTO fruit VALUES ($_); SELECT pg_switch_wal()", 'shop') for 3, 4;
+	my ($segment) = map { on(1, "INSERT INTO fruit VALUES ($_); SELECT pg_walfile_name(pg_switch_wal())", 'shop') } 3, 4;
+
+	# The archive gets one of these segments unannounced, and the standbys have the end of a recycled file in place of its padding.
+	run_pgbackrest(1, 'archive-push ' . data(1) . "/pg_wal/$segment");
+	comes_true(1, 'SELECT bool_and(flush_lsn = pg_current_wal_flush_lsn()) FROM pg_stat_replication');
+	for my $id (2, 3)
+	{
+		open my $file, '+<', data($id) . "/pg_wal/$segment" or die "$segment: $!";
+		seek $file, -20_000, 2;
+		print $file 'recycled';
+		close $file or die "$segment: $!";
+	}
 	$cluster->kill(1);
 	my $primary = primary(2, 3);
 	unlink "$files/outage";
@@ -105,6 +116,7 @@ subtest 'failovers' => sub {
 	application('INSERT INTO fruit VALUES (6)');
 	$revision = on($primary, "SELECT paxos_put('last', 'key')");
 	archive_all($primary);
+	is(join(' ', glob "$files/repo/archive/main/*/*/*.partial*"), '', 'the archive is complete, and has no partial segments');
 };
 
 my $rows = "SELECT string_agg(n::text, '' ORDER BY n) FROM fruit";
@@ -128,6 +140,8 @@ subtest 'restoring' => sub {
 	$cluster->node(1)->adjust_conf('paxoskv.conf', 'paxoskv.join', undef);
 	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^2 .*former cluster is still running/s, 'it does not become a cluster while the old one runs');
 	like($cluster->ctl(1, 'leave', '--keep', '-y'), qr/^2 .*former cluster is still running/s, '... nor an open server');
+	like($cluster->ctl(1, 'leave', '--keep', '--force', '--dry-run'), qr/^0 .*\+ archive_mode = 'off'/s, '... unless forced, and then without archiving');
+	like($cluster->set_up(1, 'init', '--force', '--dry-run'), qr/^0 .*\+ archive_mode = 'off'/s, '... either way');
 	PaxosKV::Cluster::write_lines(data(1) . '/paxoskv.conf', split /\n/, $own_settings);
 	$cluster->node($_)->stop('immediate') for 2, 3;
 
@@ -144,10 +158,11 @@ subtest 'restoring' => sub {
 };
 
 subtest 'a lost majority' => sub {
-	application('INSERT INTO fruit VALUES (7)');
-	comes_true(1, 'SELECT bool_and(flush_lsn = pg_current_wal_flush_lsn()) FROM pg_stat_replication');
-	# Physical mode has overridden these so far.
+	# Physical mode overrides these, but a plain server would not.
 	$cluster->node(2)->append_conf('postgresql.auto.conf', "recovery_target_time = '$moment'\nsynchronous_standby_names = 'gone'\nmax_wal_senders = 1");
+	$cluster->node(2)->restart;
+	application('INSERT INTO fruit VALUES (7)');
+	comes_true(1, 'SELECT count(*) = 2 AND bool_and(flush_lsn = pg_current_wal_flush_lsn()) FROM pg_stat_replication');
 	$cluster->kill($_) for 1, 3;
 	comes_true(2, 'SELECT NOT quorum AND (SELECT count(*) = 1 FROM paxoskv.nodes WHERE connected) FROM paxos_status()');
 	like($cluster->ctl(2, 'leave', '--keep', '-y'), qr/^2 .*A majority is lost/s, 'the survivor does not take over unasked');

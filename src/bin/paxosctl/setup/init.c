@@ -250,6 +250,8 @@ static enum exit_status init(struct setup *setup)
 		warn_about_superusers(setup);
 	network_check_own(setup, node.address);
 	plan_database(setup, database);
+	if (setup->arguments->option[OPTION_FORCE] != NULL)
+		settings_plan_no_archiving(setup);
 	configuration_plan(setup, &node);
 	if (!plan_confirm(setup,
 					  setup->local.version[0] != '\0' ? "write the join file"

@@ -163,6 +163,7 @@ static void plan_server(struct setup *setup, const struct departure *departure)
 		setup_fail(
 			"the server would no longer accept this connection\nHINT:  Connect through its Unix socket.");
 	rules_plan_leaving(setup);
+	settings_plan_no_archiving(setup);
 	settings_plan_leaving(setup, departure->is_physical);
 	/* A primary that could not hand over would start as a primary again. */
 	if (departure->is_physical && !departure->keeps)

@@ -368,6 +368,18 @@ void settings_plan_tls(struct setup *setup, struct tls_files files)
 	plan_setting(setup, "ssl", "on");
 }
 
+/* If the old cluster goes on, its next restore would follow this server's timeline, and silently lack all later commits. */
+void settings_plan_no_archiving(struct setup *setup)
+{
+	if (!local_has_file(setup, RESTORED_FILE) ||
+		strcmp(sql_setting(&setup->local, "archive_mode"), "off") == 0)
+		return;
+	complain("WARNING:  archiving will be turned off, because this server's former cluster may still use the "
+			 "archive\n"
+			 "HINT:  Turn it on again once this server has an archive of its own, or that cluster is gone.");
+	plan_restart_setting(setup, "archive_mode", "off");
+}
+
 /* ---------------------------------------------------------------- leaving */
 
 /* On Debian, everyone can read postgresql.conf. */

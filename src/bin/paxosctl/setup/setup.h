@@ -292,6 +292,8 @@ const PGresult *settings_read_members(struct setup *setup, bool is_physical);
 void settings_plan_copies(struct setup *setup, const struct node_spec *node);
 void settings_plan_node(struct setup *setup, const struct node_spec *node);
 void settings_plan_tls(struct setup *setup, struct tls_files files);
+/* Does nothing unless the server has been restored from a backup. */
+void settings_plan_no_archiving(struct setup *setup);
 void settings_plan_leaving(struct setup *setup, bool is_physical);
 /* A closed server accepts no TCP connections. */
 void settings_plan_closed(struct setup *setup, bool is_closed);
