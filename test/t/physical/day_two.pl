@@ -213,7 +213,7 @@ subtest 'a major upgrade' => sub {
 subtest 'closing an isolated primary' => sub {
 	$cluster->node($_)->stop for 1, 2;
 	$cluster->plain_server($_, @patient) for 1, 2;
-	$cluster->set_up($_, 'join', '-y') for 1, 2;
+	like($cluster->set_up($_, 'join', '-y'), qr/^0 /, "server $_ joins the upgraded one") for 1, 2;
 	$cluster->kill($_) for 1, 2;
 	comes_true(4, 'SELECT NOT quorum FROM paxos_status()');
 	like($cluster->ctl(4, 'leave', '--force', '-y'), qr/^0 /, 'it leaves');

@@ -153,6 +153,9 @@ static struct node_spec describe_first_node(struct setup *setup, const char *dat
 	node.forgets_cluster = node.is_physical && !local_runs_physical_mode(setup) &&
 						   (setup->local.version[0] != '\0' || local_is_preloaded(setup) ||
 							local_has_file(setup, RESTORED_FILE));
+	/* A node that has been closed has given up the CA's key, without which no server could join. */
+	if (node.forgets_cluster && node.ca_key == NULL)
+		node.ca_certificate = NULL;
 	if (node.forgets_cluster)
 		network_check_former_members(setup);
 	else if (strchr(peers, ',') != NULL || local_configured(setup, "paxoskv.join")[0] != '\0')

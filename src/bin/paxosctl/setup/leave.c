@@ -185,7 +185,7 @@ static void delete_files(struct setup *setup, const struct departure *departure)
 	const char *command = keep_format(
 		"rm -rf paxoskv " RESTORED_FILE " " REPLACE_SIGNAL_FILE " " RESET_SIGNAL_FILE " %s %s %s",
 		quote_word(local_credential(setup, "secret")), quote_word(local_credential(setup, "password")),
-		departure->keeps ? "" : quote_word(local_credential(setup, "ca.key")));
+		departure->keeps || departure->id[0] == '\0' ? "" : quote_word(local_credential(setup, "ca.key")));
 
 	if (departure->log_directory[0] != '\0')
 		command = keep_format("%s; rm -f %s/*", command, quote_word(departure->log_directory));
