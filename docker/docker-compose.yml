@@ -4,6 +4,7 @@
 #   COMPOSE_PROFILES=five docker compose up -d --build  start five; to grow an existing cluster, use make compose instead,
 #                                                       or call paxos_set_nodes() afterwards
 #   COMPOSE_PROFILES=archive docker compose up -d       also archive continuously into the volume "archive"
+#   PAXOSKV_PHYSICAL=on docker compose up -d            replicate the whole server; set the variable for every "up"
 #   docker exec -it paxoskv-node1 psql                  run psql on a node
 #   docker compose run --rm --service-ports console     serve the web console on port 5440, and print its address
 #   docker compose down                                 stop the cluster and keep its data (--volumes deletes it); with five
@@ -15,7 +16,7 @@
 # are signed by a CA that is also generated on first use: /run/paxoskv/ca.crt in each container.
 #
 # On the network "clients", the name db resolves to all running nodes.  Once a schema is replicated, they relay the sessions of
-# PAXOSKV_RELAY_ROLES (default: app) to the primary.
+# PAXOSKV_RELAY_ROLES (default: app) to the primary.  In physical mode, the default is all roles except superusers.
 #
 # Works with Compose 1.29 (docker-compose) and 2.
 
@@ -48,6 +49,8 @@ x-environment: &environment
   PAXOSKV_SHARED_DIR: /run/paxoskv
   PAXOSKV_TLS: ${PAXOSKV_TLS:-require}
   PAXOSKV_RELAY_ROLES: ${PAXOSKV_RELAY_ROLES:-app}
+  PAXOSKV_PHYSICAL: ${PAXOSKV_PHYSICAL:-}
+  PAXOSKV_PHYSICAL_RELAY_ROLES: ${PAXOSKV_RELAY_ROLES:-}
   PAXOSKV_PEERS: 1=node1.peers:7432,2=node2.peers:7432,3=node3.peers:7432
   PAXOSKV_PROFILES: ${COMPOSE_PROFILES:-}
   PAXOSKV_EXTRA_PROFILE: five

@@ -45,6 +45,8 @@ x-environment: &environment
   PAXOSKV_CLUSTER_NAME: ${PAXOSKV_CLUSTER_NAME:-paxoskv}-b
   PAXOSKV_SHARED_DIR: /run/paxoskv
   PAXOSKV_TLS: ${PAXOSKV_TLS:-require}
+  # The nodes refuse to be a shard in physical mode.
+  PAXOSKV_PHYSICAL: ${PAXOSKV_PHYSICAL:-}
   PAXOSKV_PEERS: 1=b1.peers:7432,2=b2.peers:7432,3=b3.peers:7432
   PAXOSKV_SHARD: b=b1,b2,b3
   PAXOSKV_FIRST_SHARD: ${PAXOSKV_FIRST_SHARD-a=node1,node2,node3}
