@@ -5,6 +5,10 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# If true, the whole server is replicated, with all its databases and roles; see docs/operating/kubernetes.md.  This cannot be changed
+# after the installation, or combined with shards or archive.enabled.
+physical: false
+
 # The number of voting pods, from three to nine.  The first three form the cluster.
 replicas: 3
 # Additional pods that serve all calls but do not vote.  There can be nine pods in all.
@@ -109,7 +113,7 @@ resources:
 # How many seconds a terminating pod waits for the other nodes to have a healthy majority without it.
 patience: 120
 
-# In primary mode, how many seconds it then waits for the application to close its connections to it.
+# In primary or physical mode, how many seconds it then waits for the application to close its connections to it.
 # If this exceeds the pool's maximum connection lifetime, no connection is broken.
 drainSeconds: 60
 

@@ -8,6 +8,12 @@
 {{- end }}
 {{- $hasAccount := or .Values.followReplicas .Values.zones.enabled }}
 {{- $isSharded := gt (int .Values.shards) 1 }}
+{{- if and .Values.physical $isSharded }}
+{{- fail "physical mode does not support shards: set shards=1" }}
+{{- end }}
+{{- if and .Values.physical .Values.archive.enabled }}
+{{- fail "physical mode does not support archive.enabled: use pgBackRest, as in docs/operating/kubernetes.md" }}
+{{- end }}
 {{- if .Release.IsUpgrade }}
 {{- include "paxoskv.refuseToDropShards" . }}
 {{- end }}
@@ -160,6 +166,10 @@ spec:
               value: {{ include "paxoskv.address" (dict "root" . "ordinal" 0) }},{{ include "paxoskv.address" (dict "root" . "ordinal" 1) }},{{ include "paxoskv.address" (dict "root" . "ordinal" 2) }}
             - name: PAXOSKV_REPLACE_LOST_AFTER
               value: {{ include "paxoskv.text" .Values.replaceLostAfter | quote }}
+            {{- if .Values.physical }}
+            - name: PAXOSKV_PHYSICAL
+              value: "on"
+            {{- end }}
             {{- if .Values.followReplicas }}
             - name: PAXOSKV_STATEFULSET
               value: {{ $name }}
