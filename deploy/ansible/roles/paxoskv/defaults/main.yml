@@ -5,6 +5,13 @@ paxoskv_group: paxoskv
 paxoskv_address: "{{ inventory_hostname }}"
 paxoskv_port: 7432
 
+# Whether the whole server is replicated, with all databases and roles.  A new cluster keeps the data of the server with the
+# lowest paxoskv_node_id.  This cannot be changed later, or combined with paxoskv_archive_host or paxoskv_write_quorum.
+paxoskv_physical: false
+# In physical mode, the new servers whose existing databases may be DELETED, as a list or separated by commas.
+# Otherwise the role adds only servers whose PostgreSQL instance it has just created.  This never affects a member.
+paxoskv_discard_old: []
+
 # A server's zone, its preference as the leader, and whether it votes (false for a replica); see docs/operating/sites.md.
 # An empty value leaves the option as it is.
 paxoskv_zone: ""
@@ -42,7 +49,7 @@ paxoskv_postgresql_settings: {}
 # Networks from which clients may connect, with TLS and a password.
 paxoskv_clients: []
 # Roles whose sessions every node relays to the primary ("+group" for a group's members).  The nodes must be able to reach
-# each other's PostgreSQL port at paxoskv_address.
+# each other's PostgreSQL port at paxoskv_address.  In physical mode, an empty list means all roles except superusers.
 paxoskv_relay_roles: []
 
 # The inventory name of the server that archives continuously, as the service paxoskv-archive.  If empty, none does.
@@ -55,7 +62,7 @@ paxoskv_archive_retain: 7d
 # Seconds to wait for the other nodes to be healthy before a restart, and for the restarted node to be available after it.
 paxoskv_patience: 120
 
-# In primary mode, seconds to wait before a restart for the application to close its connections to the node.
+# In primary or physical mode, seconds to wait before a restart for the application to close its connections to the node.
 # If this exceeds the pool's maximum connection lifetime, no connection is broken.
 paxoskv_drain_seconds: 60
 

@@ -1,37 +1,4 @@
 ---
-- name: Read the settings of existing nodes
-  ansible.builtin.command: grep -hs '^paxoskv\.' {{ (paxoskv_directory ~ '/conf.d/paxoskv.conf') | quote }}
-  loop: "{{ groups[paxoskv_group] | default([inventory_hostname]) }}"
-  delegate_to: "{{ item }}"
-  run_once: true
-  ignore_unreachable: true
-  register: paxoskv_found_settings
-  changed_when: false
-  failed_when: false
-
-- name: Build the list of nodes
-  ansible.builtin.set_fact:
-    paxoskv_own_settings: >-
-      {{ paxoskv_found_settings.results | selectattr('item', 'equalto', inventory_hostname) | map(attribute='stdout')
-         | first | default('') }}
-    paxoskv_has_cluster: "{{ paxoskv_found_settings.results | map(attribute='stdout', default='') | select | length > 0 }}"
-    paxoskv_all_nodes: "{{ paxoskv_nodes or paxoskv_listed.split() | join(',') }}"
-  vars:
-    paxoskv_listed: >-
-      {% for host in groups[paxoskv_group] | default([]) %}
-      {{ hostvars[host].paxoskv_node_id }}={{ hostvars[host].paxoskv_address | default(host) }}:{{ paxoskv_port }}
-      {% endfor %}
-
-- name: Check that node IDs are unique
-  ansible.builtin.assert:
-    that:
-      - paxoskv_ids | unique | length == paxoskv_ids | length
-      - paxoskv_node_id | string in paxoskv_ids
-    fail_msg: "each server needs a unique paxoskv_node_id that is in the list of nodes: {{ paxoskv_all_nodes }}"
-    quiet: true
-  vars:
-    paxoskv_ids: "{{ paxoskv_all_nodes.split(',') | map('split', '=') | map('first') | list }}"
-
 # Who formed the cluster keeps that list.  A server that comes later, or anew, joins.
 - name: Decide whether to form or join a cluster
   ansible.builtin.set_fact:
@@ -70,6 +37,12 @@
   register: paxoskv_workers
   changed_when: false
 
+- name: Prepare a new node for physical mode
+  ansible.builtin.command:
+    argv: "{{ paxoskv_do + ['prepare', paxoskv_data, paxoskv_begun.stdout] }}"
+  when: paxoskv_physical | bool and not paxoskv_own_settings
+  changed_when: true
+
 - name: Write paxoskv.conf
   ansible.builtin.template:
     src: paxoskv.conf.j2
@@ -99,4 +72,4 @@
     marker: "# {mark} paxoskv's relay"
     block: host all paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes all scram-sha-256
     insertbefore: BOF
-    state: "{{ 'present' if paxoskv_relay_roles else 'absent' }}"
+    state: "{{ 'present' if paxoskv_relay_roles or paxoskv_physical | bool else 'absent' }}"

@@ -21,27 +21,56 @@
       -e paxoskv_replace_lost=true
     quiet: true
 
+# In physical mode only the primary can do this, so all members are asked, and the standbys do nothing.
 - name: Add the node to the cluster
   ansible.builtin.command:
     argv: >-
       {{ paxoskv_do + ['add' if paxoskv_state.stdout | trim == 'new' else 'replace', paxoskv_node_id | string,
          paxoskv_address ~ ':' ~ paxoskv_port, paxoskv_voter | string] }}
-  # Ansible wants this name also where it skips the task, as in a new cluster, which has no members yet.
-  delegate_to: "{{ paxoskv_members | first | default(inventory_hostname) }}"
+  loop: "{{ paxoskv_members if paxoskv_physical | bool else paxoskv_members[:1] }}"
+  delegate_to: "{{ item }}"
   when: paxoskv_state.stdout | default('serves') | trim != 'serves'
   changed_when: true
   vars:
     paxoskv_members: >-
       {{ paxoskv_found_settings.results | selectattr('stdout', 'defined') | selectattr('stdout')
-         | map(attribute='item') | reject('equalto', inventory_hostname) | list }}
+         | map(attribute='item') | reject('equalto', inventory_hostname) | list or [inventory_hostname] }}
+
+- name: Wait until the new node has copied the primary
+  ansible.builtin.command:
+    argv: "{{ paxoskv_do + ['await'] }}"
+  changed_when: false
+  when: paxoskv_physical | bool and paxoskv_state.stdout | default('serves') | trim != 'serves'
+
+- name: Collect the node's zone, preference and vote
+  ansible.builtin.set_fact:
+    paxoskv_own_options:
+      id: "{{ paxoskv_node_id }}"
+      zone: "{{ paxoskv_zone }}"
+      preference: "{{ paxoskv_preference }}"
+      voter: "{{ paxoskv_voter }}"
+
+# A preference can move the primary, so that sets the options of all nodes at once.
+- name: Set all nodes' options on the primary
+  ansible.builtin.command:
+    argv: "{{ paxoskv_do + ['options', paxoskv_all_options | to_json] }}"
+  loop: >-
+    {{ paxoskv_found_settings.results | selectattr('stdout', 'defined') | selectattr('stdout') | map(attribute='item')
+       | union(ansible_play_hosts) }}
+  delegate_to: "{{ item }}"
+  register: paxoskv_options
+  changed_when: paxoskv_options.stdout | trim | length > 0
+  when: paxoskv_physical | bool and inventory_hostname == ansible_play_hosts[0]
+  vars:
+    paxoskv_all_options: "{{ ansible_play_hosts | map('extract', hostvars, 'paxoskv_own_options') | list }}"
 
 - name: Set the node's zone, preference and vote
   ansible.builtin.command:
-    argv: "{{ paxoskv_do + ['options', paxoskv_zone | string, paxoskv_preference | string, paxoskv_voter | string] }}"
+    argv: "{{ paxoskv_do + ['options', [paxoskv_own_options] | to_json] }}"
   throttle: 1
   register: paxoskv_options
   changed_when: paxoskv_options.stdout | trim | length > 0
-  when: (paxoskv_zone ~ paxoskv_preference ~ paxoskv_voter) | length > 0
+  when: not paxoskv_physical | bool and (paxoskv_zone ~ paxoskv_preference ~ paxoskv_voter) | length > 0
 
 - name: Set the write quorum
   ansible.builtin.command:
@@ -49,4 +78,4 @@
   throttle: 1
   register: paxoskv_quorum
   changed_when: paxoskv_quorum.stdout | trim | length > 0
-  when: paxoskv_write_quorum | string | length > 0
+  when: not paxoskv_physical | bool and paxoskv_write_quorum | string | length > 0

@@ -30,6 +30,9 @@
     fail_msg: paxoskv requires PostgreSQL 15 or later, not {{ paxoskv_version }}
     quiet: true
 
+- name: Examine the existing cluster before changing anything
+  ansible.builtin.import_tasks: survey.yml
+
 - name: Create needrestart's configuration directory, in case it is installed later
   ansible.builtin.file:
     path: /etc/needrestart/conf.d

@@ -7,6 +7,17 @@
     quiet: true
   when: paxoskv_archive_host | length > 0
 
+- name: Check that physical mode supports the options
+  ansible.builtin.assert:
+    that:
+      - "'physical' not in paxoskv_settings"
+      - not (paxoskv_physical | bool and paxoskv_archive_host)
+      - not paxoskv_physical | bool or paxoskv_write_quorum | string | lower in ['', 'majority']
+    fail_msg: >-
+      physical mode is set by paxoskv_physical, and supports neither paxoskv_write_quorum nor paxoskv_archive_host;
+      back it up with pgBackRest, as in docs/operating/physical-backups.md
+    quiet: true
+
 - name: Install PostgreSQL and paxoskv
   ansible.builtin.import_tasks: install.yml
 
