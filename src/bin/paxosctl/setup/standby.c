@@ -189,6 +189,8 @@ void standby_admit(struct setup *setup, const struct node_spec *node, const char
 		"SELECT @paxos_alter_node($1::int, NULL::text, NULL::int, false, NULL::text) FROM paxoskv.nodes"
 		" HAVING count(*) FILTER (WHERE voter) = 1 AND NOT bool_or(node_id = $1::int)",
 		node->id);
+	/* The server restarts when its copy is complete, and would send this connection a warning. */
+	connection_leave(&setup->local, NULL);
 	setup->watcher = connection_duplicate(&setup->member, "");
 	primary = setup->member.server;
 	/* A replacement must be requested only once, so the call waits while we watch through another connection. */
