@@ -11,6 +11,7 @@
 #include "setup.h"
 
 #define REMOVAL_MS 120000
+#define NOTICE_MS 30000
 
 struct departure
 {
@@ -107,20 +108,33 @@ static void check_plain_server(struct setup *setup, const struct departure *depa
 
 /* ---------------------------------------------------------------- the cluster */
 
+/* Gives up silently, because a node that has not heard of its removal can still be closed with --force. */
+static void await_no_row(struct connection *local, const char *query, const char *id)
+{
+	for (int64_t until = now_ms() + NOTICE_MS; PQntuples(sql_rows(local, query, id)) > 0 && now_ms() < until;)
+		setup_pause();
+}
+
+/* Once this server has restarted, no node is left to tell the others of their removal.  In physical mode, the former primary is away for a moment. */
 static void take_over(struct setup *setup, const struct departure *departure)
 {
 	struct connection *local = &setup->local;
+	const char *primary = sql_value(local, "SELECT nullif(primary_id, node_id) FROM @paxos_status()");
 
-	if (sql_is_true(local, "SELECT primary_id <> node_id FROM @paxos_status()"))
+	if (primary[0] != '\0')
 	{
 		(void) sql_rows(local, "SELECT @paxos_transfer_primary($1::int)", departure->id);
 		/* The session has begun on a secondary. */
 		connection_leave(local, NULL);
+		await_no_row(local,
+					 "SELECT FROM paxoskv.stat_physical WHERE node_id = $1::int AND state <> 'streaming'",
+					 primary);
 	}
 	(void) sql_rows(
 		local,
 		"SELECT @paxos_set_nodes(node_id || '=' || address, NULL::interval, NULL::text) FROM paxoskv.nodes"
 		" WHERE self AND EXISTS (SELECT FROM paxoskv.nodes WHERE NOT self AND state <> 'leaving')");
+	await_no_row(local, "SELECT FROM paxoskv.nodes WHERE node_id <> $1::int AND connected", departure->id);
 	if (!departure->is_physical && sql_is_true(local, "SELECT EXISTS (TABLE paxoskv.schemas)"))
 		(void) sql_rows(local, "SELECT @paxos_stop_replicating(NULL::name)");
 }
