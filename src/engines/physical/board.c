@@ -280,7 +280,10 @@ void board_adjust_plan(struct plan_view *view)
 
 		if (place < 0 || server->node_id == folded.primary_id)
 			continue;
-		server->caught_up &= control_has_flag(&folded, place, REPORT_IS_READY);
+		/* U11: an announcement ends all senders, and the plan would withdraw it because the standbys have to reconnect. */
+		if (folded.next_voters.places == control_voters_of(&folded, view->config).places ||
+			(folded.next_voters.places >> place & 1) == 0)
+			server->caught_up &= control_has_flag(&folded, place, REPORT_IS_READY);
 		if (folded.nodes[place].report.system_id != folded.system_id)
 			server->applied = 0;
 	}
