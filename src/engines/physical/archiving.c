@@ -17,7 +17,10 @@
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 
-/* Only the oldest segments of a backlog can be in the archive already, and a failover cannot wait for all of it to be rewritten. */
+/*
+ * A failover cannot wait for a whole backlog to be rewritten.  Only its oldest segments can be in the archive already, and its newest is
+ * the likeliest to be incomplete.
+ */
 #define CLEARED_SEGMENTS_MAX 16
 
 /* The segment that contains a fork is complete only on the new timeline, so the last byte decides. */
@@ -96,7 +99,7 @@ void archiving_take_over(const struct control *control)
 	}
 	for (XLogSegNo segment = first; segment < end; segment++)
 	{
-		if (n_cleared < CLEARED_SEGMENTS_MAX)
+		if (n_cleared < CLEARED_SEGMENTS_MAX || segment == end - 1)
 			n_cleared += clear_padding(segment_name(segment, history), segment);
 		if (!queue(segment_name(segment, history)))
 			missing = segment;

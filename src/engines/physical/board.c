@@ -268,8 +268,17 @@ void board_command_is_done(void)
 
 /* ---------------------------------------------------------------- membership */
 
+/*
+ * U11: an announcement ends all senders.  A next voter that was ready before still counts as ready, or the plan would withdraw every
+ * announcement while the standbys reconnect.
+ */
 void board_adjust_plan(struct plan_view *view)
 {
+	static uint32 ready = 0;
+
+	ready &= folded.next_voters.places != control_voters_of(&folded, view->config).places
+				 ? folded.next_voters.places
+				 : 0;
 	view->needs_primary = true;
 	view->primary_id = folded.is_established ? folded.primary_id : 0;
 	view->preferred = 0;
@@ -280,10 +289,8 @@ void board_adjust_plan(struct plan_view *view)
 
 		if (place < 0 || server->node_id == folded.primary_id)
 			continue;
-		/* U11: an announcement ends all senders, and the plan would withdraw it because the standbys have to reconnect. */
-		if (folded.next_voters.places == control_voters_of(&folded, view->config).places ||
-			(folded.next_voters.places >> place & 1) == 0)
-			server->caught_up &= control_has_flag(&folded, place, REPORT_IS_READY);
+		ready |= (uint32) control_has_flag(&folded, place, REPORT_IS_READY) << place;
+		server->caught_up &= (ready >> place & 1) != 0;
 		if (folded.nodes[place].report.system_id != folded.system_id)
 			server->applied = 0;
 	}

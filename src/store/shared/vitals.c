@@ -62,11 +62,14 @@ static bool is_data_disk_low(void)
 }
 
 /* The server then keeps its old rules, certificate or settings, and could not start again.  Only these messages tell of that. */
-static void note_reload(const char *message)
+static void note_reload(const ErrorData *error)
 {
+	const char *message = error->message_id;
+
 	if (strcmp(message, "received SIGHUP, reloading configuration files") == 0)
 		pg_atomic_write_u32(&paxos_shared->state.vitals.reload, 0);
-	else if (strstr(message, " was not reloaded") != NULL ||
+	else if (error->sqlerrcode == ERRCODE_INVALID_PARAMETER_VALUE ||
+			 strstr(message, " was not reloaded") != NULL ||
 			 strstr(message, "; no changes were applied") != NULL)
 		pg_atomic_write_u32(&paxos_shared->state.vitals.reload, VITAL_RELOAD_FAILED);
 }
@@ -74,7 +77,7 @@ static void note_reload(const char *message)
 void vitals_note_error(const ErrorData *error)
 {
 	if (!IsUnderPostmaster && paxos_shared != NULL && error->message_id != NULL)
-		note_reload(error->message_id);
+		note_reload(error);
 	/* Any role can raise this SQLSTATE, so it only prompts a measurement. */
 	if (error->sqlerrcode == ERRCODE_DISK_FULL && DatabasePath != NULL && is_data_disk_low())
 		(void) pg_atomic_fetch_or_u32(&paxos_shared->state.vitals.measured, VITAL_DATA_DISK_LOW);

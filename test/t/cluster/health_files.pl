@@ -91,6 +91,9 @@ differs('pg_hba.conf', 'so does the order');
 set_rules(3, @rules, 'local other all perr');
 comes_to_report($cluster, 2, '\Adegraded 3 configuration Node 3 has rejected its configuration files.*\z', 'a broken rule counts wherever it is');
 set_rules(3, @rules);
+comes_to_be_healthy($cluster, 2);
+set_settings(3, "work_mem = 'much'");
+comes_to_report($cluster, 2, 'degraded 3 configuration Node 3 has rejected', '... and so does an invalid value');
 set_settings($_, "cnpg.config_sha256 = $_") for 1 .. 3;
 comes_to_be_healthy($cluster, 2, "... until it is corrected; CloudNativePG's own settings do not count");
 

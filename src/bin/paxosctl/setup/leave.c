@@ -126,9 +126,10 @@ static void take_over(struct setup *setup, const struct departure *departure)
 		(void) sql_rows(local, "SELECT @paxos_transfer_primary($1::int)", departure->id);
 		/* The session has begun on a secondary. */
 		connection_leave(local, NULL);
-		await_no_row(local,
-					 "SELECT FROM paxoskv.stat_physical WHERE node_id = $1::int AND state <> 'streaming'",
-					 primary);
+		if (departure->is_physical)
+			await_no_row(local,
+						 "SELECT FROM paxoskv.stat_physical WHERE node_id = $1::int AND state <> 'streaming'",
+						 primary);
 	}
 	(void) sql_rows(
 		local,

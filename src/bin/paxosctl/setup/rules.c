@@ -177,6 +177,7 @@ static bool copy_only_our_rules(struct setup *setup, const struct node_spec *nod
 								  "SELECT min(datname::text) FROM pg_database WHERE NOT datistemplate AND "
 								  "datname NOT IN ('postgres', $1)",
 								  node->database);
+	const char *reversed = "";
 
 	if (node->is_physical || other[0] == '\0')
 		return false;
@@ -186,9 +187,11 @@ static bool copy_only_our_rules(struct setup *setup, const struct node_spec *nod
 		other);
 	for (const char *rule; (rule = next_item(&rules, '\n')) != NULL;)
 		if (strstr(rule, DBA_ROLE) != NULL || strstr(rule, RELAY_ROLE) != NULL)
-			plan_rule(setup, rule, start_of_rules);
+			reversed = keep_format("%s\n%s", rule, reversed);
 		else if (strstr(rule, "+" APPLICATION_ROLE) != NULL)
 			plan_rule(setup, rule, end_of_rules);
+	for (const char *rule; (rule = next_item(&reversed, '\n')) != NULL;)
+		plan_rule(setup, rule, start_of_rules);
 	return true;
 }
 

@@ -200,12 +200,22 @@ const PGresult *settings_read_members(struct setup *setup, bool is_physical)
 					is_physical ? "true" : "false");
 }
 
-/* ALTER SYSTEM lets a smaller machine keep a value of its own. */
+/* ALTER SYSTEM lets a smaller machine keep a value of its own.  But "leave" also puts its former cluster's secrets into that file. */
+static bool has_own_value(struct setup *setup, const char *name)
+{
+	const char *file = find_file(setup, name);
+	const char *line;
+
+	if (strcmp(basename(file), AUTOMATIC_FILE) != 0)
+		return false;
+	line = find_line(read_required_file(file), name);
+	return line != NULL && strstr(next_item(&line, '\n'), ADDED_MARK) == NULL;
+}
+
 static const char *choose_value(struct setup *setup, const struct node_spec *node, const char *name)
 {
 	for (int i = 0; i < PQntuples(node->settings); i++)
-		if (strcmp(PQgetvalue(node->settings, i, 0), name) == 0 &&
-			strcmp(basename(find_file(setup, name)), AUTOMATIC_FILE) != 0)
+		if (strcmp(PQgetvalue(node->settings, i, 0), name) == 0 && !has_own_value(setup, name))
 			return PQgetvalue(node->settings, i, 1);
 	return local_configured(setup, name);
 }
