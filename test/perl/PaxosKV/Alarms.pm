@@ -22,7 +22,7 @@ my @kinds = pairs(
 	stall => qr/${logged}paxoskv (?:could not replay|apply has stopped)/,
 	snapshot => qr/${logged}paxoskv (?:has loaded the rows|is requesting a snapshot)/,
 	# A snapshot is simply tried again if its source is busy or behind, if a connection ends, or if an upgrade has yet to update the extension.
-	failed_snapshot => qr/${logged}paxoskv could not load a snapshot(?!.*(?:being sent to another|other node cannot send|the request|connect|needs ALTER EXTENSION))/);
+	failed_snapshot => qr/${logged}paxoskv could not load a snapshot(?!.*(?:being sent to another|other node cannot send|the request|connect|no address is known|needs ALTER EXTENSION))/);
 
 # A snapshot is no repair if the log shows that a user has asked for it, by a resync, a restore, an adoption or a recovery.  Each such line
 # announces one load, which may be interrupted and begin again.
