@@ -88,7 +88,9 @@ static void hold_life(void)
 bool postmaster_is_alive(void)
 {
 	pg_read_barrier();
-	return memcmp(&restarts->life, &life_while_held, sizeof(life_while_held)) == 0 ||
+	/* A difference in padding would only lead to the slow check. */
+	return memcmp((const char *) &restarts->life, (const char *) &life_while_held, sizeof(life_while_held)) ==
+			   0 ||
 		   PostmasterIsAliveInternal();
 }
 
