@@ -123,25 +123,25 @@ static void gather(struct node *node, struct steward_facts *facts, struct wal_st
 	const struct server *server = &node->server;
 	const struct control *control = &server->control;
 
-	*facts = (struct steward_facts){.control = control,
-									.now_ms = clock_of(node),
-									.node_id = node->id,
-									.life = server->life,
-									.timeout_ms = node->timeout_ms,
-									.address = "host:5432",
-									.has_quorum = log_has_quorum(node),
-									.has_log = node->base.slot <= control->durable_slot,
-									.is_unfit = is_stalled(node, STALL_UNFIT),
-									.is_stopping = server->stop_ms != 0,
-									.is_in_recovery = !server->is_primary && !node->data.is_rogue,
-									.position = server->replayed->position,
-									.keep_lsn = lsn_of(node->data.checkpoint),
-									.verdict = server->verdict_term == control->term ? server->verdict
-																					 : VERDICT_NONE,
-									.is_streaming = server->receiver == RECEIVER_STREAMING,
-									.received = node->data.flushed->position,
-									.received_ms = server->received_ms,
-									.clone = server->clone};
+	*facts = (struct steward_facts){
+		.control = control,
+		.now_ms = clock_of(node),
+		.node_id = node->id,
+		.life = server->life,
+		.timeout_ms = node->timeout_ms,
+		.address = "host:5432",
+		.has_quorum = log_has_quorum(node),
+		.has_log = node->base.slot <= control->durable_slot,
+		.is_unfit = is_stalled(node, STALL_UNFIT),
+		.is_stopping = server->stop_ms != 0,
+		.is_in_recovery = !server->is_primary && !node->data.is_rogue,
+		.position = server->replayed->position,
+		.keep_lsn = lsn_of(server->is_primary ? node->data.checkpoint : server->replayed->checkpoint),
+		.verdict = server->verdict_term == control->term ? server->verdict : VERDICT_NONE,
+		.is_streaming = server->receiver == RECEIVER_STREAMING,
+		.received = node->data.flushed->position,
+		.received_ms = server->received_ms,
+		.clone = server->clone};
 	for (uint32_t i = 0; i < control->config.n_members; i++)
 		facts->live |= (uint32_t) log_connects(node, node_of(control->config.members[i].node_id)) << i;
 	if (server->is_primary)

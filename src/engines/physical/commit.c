@@ -23,6 +23,7 @@
 
 #include "base/bytes.h"
 #include "pg_compat.h"
+#include "engines/physical/board.h"
 #include "engines/physical/commit.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
@@ -170,10 +171,13 @@ static void (*next_xlog_redo)(XLogReaderState *record);
 static void redo_xlog(XLogReaderState *record)
 {
 	const uint8 *data = (const uint8 *) XLogRecGetData(record);
+	uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
 
 	next_xlog_redo(record);
-	if ((XLogRecGetInfo(record) & ~XLR_INFO_MASK) != XLOG_NOOP || XLogRecGetDataLen(record) != TICKET_BYTES ||
-		data[0] != TICKET_MAGIC)
+	/* U19: a rewind goes back to the last checkpoint in the WAL, however old this server's restartpoint is. */
+	if (kind == XLOG_CHECKPOINT_ONLINE || kind == XLOG_CHECKPOINT_SHUTDOWN)
+		pg_atomic_write_u64(&physical_board->keep_lsn, ((const CheckPoint *) XLogRecGetData(record))->redo);
+	if (kind != XLOG_NOOP || XLogRecGetDataLen(record) != TICKET_BYTES || data[0] != TICKET_MAGIC)
 		return;
 	if (data[1] == TICKET_MARK)
 		ticket_note_mark(get_u64(data + 2), get_u32(data + 10));
