@@ -213,6 +213,9 @@ void postmaster_restart(int signal_number)
 {
 	restarts->requester = MyProcPid;
 	(void) kill(PostmasterPid, signal_number);
+	/* An exit would unseal the WAL (U23) before the signal has reached the other processes. */
+	while (signal_number == SIGQUIT && LWLockHeldByMe(WALWriteLock) && PostmasterIsAlive())
+		pg_usleep(POLL_MS * 1000L);
 	proc_exit(0);
 }
 

@@ -372,8 +372,6 @@ static void act(StewardWorker *worker, enum steward_action action)
 			break;
 		case ACTION_ISOLATE:
 			senders_isolate(facts->control->transfer.successor);
-			/* A rollback flushes no WAL, but the successor must not repeat its sequence values.  The lease has ended already. */
-			worker_flush_wal();
 			break;
 		case ACTION_END_TERM:
 			end_term(worker);
@@ -489,6 +487,13 @@ static void help_past_fork(StewardWorker *worker)
 		restart(SIGINT, "because its replay waits for the rest of a record that has been overwritten");
 }
 
+/* Whether a transfer has ended this node's lease.  A shutdown has to write its checkpoint all the same. */
+static bool has_released_term(const StewardWorker *worker)
+{
+	return worker->steward.transfer_slot != 0 && worker->steward.state != STEWARD_DRAINING &&
+		   worker->stopping_ms == 0;
+}
+
 /* Returns whether the state has changed. */
 static bool take_step(StewardWorker *worker, const struct control *control, bool may_submit)
 {
@@ -507,6 +512,7 @@ static bool take_step(StewardWorker *worker, const struct control *control, bool
 	heard_ms = lease->heard_ms;
 	primary_unlock_lease();
 	act(worker, action);
+	switchover_seal_wal(has_released_term(worker));
 	pg_atomic_write_u32(&physical_board->is_cloning, worker->steward.state == STEWARD_CLONING);
 	if (has_command)
 		(void) physical_post(MAILBOX_STEWARD, &command);

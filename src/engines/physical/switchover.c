@@ -20,10 +20,12 @@
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
+#include "store/shared/workers.h"
 
 /* In units of paxoskv.commit_timeout: how long a transfer waits for open transactions, and for its successor. */
 #define TRANSFER_TIMEOUTS 3
 #define POLL_MS 5
+#define SEAL_ATTEMPTS 10
 
 /* ---------------------------------------------------------------- successors */
 
@@ -112,6 +114,28 @@ enum job_state switchover_drain(const struct steward_facts *facts)
 			   : JOB_PENDING;
 }
 
+/*
+ * U23: apply, autovacuum and ending sessions write WAL without a lease.  If any of it reached the disk, this node would have to rewind, and
+ * would defeat its successor in an election that needs its vote.  So the steward holds the lock for writing WAL until the server restarts.
+ *
+ * The flush comes first, because a rollback makes none, and the successor must not repeat its sequence values.  It writes whole pages, and
+ * so can include later records.  That is harmless, but spoils the seal, so it is repeated unless nothing was inserted meanwhile.
+ */
+void switchover_seal_wal(bool is_sealed)
+{
+	if (is_sealed == LWLockHeldByMe(WALWriteLock))
+		return;
+	for (int attempt = 1; is_sealed; attempt++)
+	{
+		worker_flush_wal();
+		LWLockAcquire(WALWriteLock, LW_EXCLUSIVE);
+		if (worker_wal_end() <= GetFlushRecPtr(NULL) || attempt == SEAL_ATTEMPTS)
+			return;
+		LWLockRelease(WALWriteLock);
+	}
+	LWLockRelease(WALWriteLock);
+}
+
 /* ---------------------------------------------------------------- paxos_transfer_primary() */
 
 /* Sleeps, and updates the caller's copy of the control state.  Returns false at the deadline. */
@@ -140,6 +164,14 @@ static bool submit(struct control **control, uint64 term, uint32 successor)
 	return true;
 }
 
+/* U1: until then, the control state may be that of a term that has long ended. */
+static bool sees_own_report(const struct control *control)
+{
+	int place = control_place(control, (uint32) paxoskv_node_id);
+
+	return place >= 0 && control->nodes[place].report.life == physical_board->life;
+}
+
 /* A node that has only just joined the term needs a moment to report that it is ready. */
 static struct control *check_transfer(uint32 node_id)
 {
@@ -152,7 +184,8 @@ static struct control *check_transfer(uint32 node_id)
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
 	do
-		obstacle = !control->is_established ? "The cluster has no primary at the moment."
+		obstacle = !sees_own_report(control)  ? "This node has not caught up with the log."
+				   : !control->is_established ? "The cluster has no primary at the moment."
 				   : control->transfer.successor != 0 && control->transfer.successor != node_id
 					   ? "A transfer to another node is under way."
 					   : find_obstacle(control, physical_live_places(control), node_id);

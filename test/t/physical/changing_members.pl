@@ -46,6 +46,11 @@ is($cluster->query(1, "SELECT string_agg(sync_state, ' ') FROM pg_stat_replicati
 
 my $kept = "SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = 'paxoskv'";
 
+# Waiting for their restartpoints would leave bulk loads without segments to recycle.
+$cluster->query(1, 'CHECKPOINT');
+ok($cluster->wait_for('the slot to advance', sub { $cluster->query(1, "SELECT ($kept) = redo_lsn FROM pg_control_checkpoint()") eq 't' }),
+	'the primary keeps no WAL from before a checkpoint that the standbys have replayed');
+
 sub write_a_lot
 {
 	for (1 .. 3)
@@ -64,8 +69,13 @@ $cluster->kill(3);
 write_a_lot();
 $cluster->wait_for("node $_ to trim its log", sub { $cluster->query(1, "SELECT paxos_put('k', repeat('x', 500000))"); $cluster->status($_, 'first_slot') > $slot + 20 })
   for 1, 2;
-$cluster->transfer(2);
-$cluster->settle;
+for my $successor (2, 1, 2)
+{
+	my $session = $cluster->client(3 - $successor);
+	$session->ask('CREATE TEMPORARY TABLE scratch ()');
+	is($cluster->try($successor, "SELECT paxos_transfer_primary($successor)")->{err}, '', "node $successor takes over although only two voters run");
+	$cluster->settle;
+}
 $cluster->start(3);
 has_everything('a node returns after the log was trimmed and the primary has changed');
 is($cluster->rejoins(3), '', '... by streaming the WAL that a standby has retained');

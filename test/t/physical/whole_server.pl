@@ -39,6 +39,8 @@ like($cluster->try(2, "SELECT paxos_get('k')")->{err}, qr/not relayed to the pri
 
 my ($direct, $relayed) = map { $cluster->wire($_) } 1, 3;
 ask($_, "SET work_mem = '9MB'; PREPARE p AS INSERT INTO t VALUES (1)") for $direct, $relayed;
+# This session writes WAL when it ends, which is after the successor has taken over.
+ask($direct, 'CREATE TEMPORARY TABLE scratch ()');
 my $postmaster = ($cluster->node(1)->pid_file)[0];
 is($cluster->query(3, 'SELECT paxos_transfer_primary(2)'), 3, 'a standby can ask for a transfer, and gets the new term');
 is(ask($relayed, "EXECUTE p; SELECT current_setting('work_mem') || ' on ' || current_setting('paxoskv.node_id')"),
@@ -46,7 +48,7 @@ is(ask($relayed, "EXECUTE p; SELECT current_setting('work_mem') || ' on ' || cur
 like(ask($direct, 'SELECT 1'), qr/^ended 57P01/, "the former primary's own connection ends");
 $cluster->settle;
 is(($cluster->node(1)->pid_file)[0], $postmaster, 'that server has restarted under the same process ID');
-unlike($cluster->rejoins(1), qr/clone/, '... and needs no clone');
+is($cluster->rejoins(1), '', '... and needs neither a rewind nor a clone');
 is($cluster->query(2, 'SELECT timeline_id FROM pg_control_checkpoint() UNION SELECT 3 ORDER BY 1 DESC LIMIT 1'), 3, 'the term is the timeline');
 
 # ---------------------------------------------------------------- a failover

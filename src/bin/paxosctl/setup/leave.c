@@ -12,7 +12,6 @@
 
 #define REMOVAL_MS 120000
 #define NOTICE_MS 30000
-#define TRANSFER_ATTEMPTS 10
 
 struct departure
 {
@@ -109,19 +108,6 @@ static void check_plain_server(struct setup *setup, const struct departure *depa
 
 /* ---------------------------------------------------------------- the cluster */
 
-/* If the former primary's vote is needed in physical mode, it wins the election itself when it has written WAL since its last message. */
-static void transfer_here(struct connection *local, const struct departure *departure)
-{
-	static const char call[] = "SELECT @paxos_transfer_primary($1::int)";
-	bool has_two_voters =
-		sql_is_true(local, "SELECT count(*) = 2 FROM paxoskv.nodes WHERE voter AND connected");
-
-	for (int i = 1; departure->is_physical && has_two_voters && i < TRANSFER_ATTEMPTS; i++)
-		if (sql_try(local, call, departure->id) != NULL)
-			return;
-	(void) sql_rows(local, call, departure->id);
-}
-
 /* Gives up silently, because a node that has not heard of its removal can still be closed with --force. */
 static void await_no_row(struct connection *local, const char *query, const char *id)
 {
@@ -137,7 +123,7 @@ static void take_over(struct setup *setup, const struct departure *departure)
 
 	if (primary[0] != '\0')
 	{
-		transfer_here(local, departure);
+		(void) sql_rows(local, "SELECT @paxos_transfer_primary($1::int)", departure->id);
 		/* The session has begun on a secondary. */
 		connection_leave(local, NULL);
 		if (departure->is_physical)

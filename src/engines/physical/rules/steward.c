@@ -613,7 +613,8 @@ static bool should_claim(const struct turn *t)
 	if (!is_in(t->steward, IN(FENCED)) || !sees_own_report(t) || t->facts->is_stopping ||
 		!control_can_win(t->control, t->place))
 		return false;
-	if (successor != t->facts->node_id && (bit_of(t->control, successor) & t->facts->live) != 0)
+	/* A successor that has only just started may not seem live from here, although it has caught up with the primary. */
+	if (successor != 0 && successor != t->facts->node_id)
 		delay_ms += SUCCESSOR_GRACE_MS;
 	else if (awaits_rival(t))
 		delay_ms += VOTE_GRACE_MS;
