@@ -35,6 +35,9 @@ void oracle_promote(const struct node *node, uint32_t timeline)
 	if (node->server.control.term == timeline &&
 		(end->slot < node->server.control.durable_slot || end->slot < node->base.slot))
 		fail("a primary lacks rows that the log need not keep");
+	for (uint32_t i = 0; world.control.term == timeline && i < world.control.config.n_members; i++)
+		if (world.control.nodes[i].report.keep_lsn > lsn_of(end->checkpoint))
+			fail("the WAL that a rewind needs is not retained");
 }
 
 void oracle_receive(const struct node *node, Wal record)

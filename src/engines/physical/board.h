@@ -98,7 +98,7 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 is_cloning;
 
 	/* Written by the WAL keeper. */
-	pg_atomic_uint64 keep_lsn;     /* on a standby, by replay instead */
+	pg_atomic_uint64 keep_lsn;     /* on a standby, also by replay */
 	pg_atomic_uint64 archived_lsn; /* the steward sets it first, at the promotion */
 	pg_atomic_uint32 is_disk_full;
 	pg_atomic_uint32 is_stopping;

@@ -210,9 +210,6 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 		describe_standby(worker);
 	else
 		describe_primary(worker);
-	/* U19: a former primary's last checkpoint may be after the fork, and its rewind needs the WAL from the one before. */
-	if (!steward_has_joined_term(&worker->steward, facts))
-		facts->keep_lsn = 0;
 }
 
 /* Positions that an earlier cluster has left in the file would mean nothing in this one. */
@@ -487,11 +484,12 @@ static void help_past_fork(StewardWorker *worker)
 		restart(SIGINT, "because its replay waits for the rest of a record that has been overwritten");
 }
 
-/* Whether a transfer has ended this node's lease.  A shutdown has to write its checkpoint all the same. */
+/* Whether a transfer has just ended this node's lease.  A shutdown has to write its checkpoint, and without a quorum it could last forever. */
 static bool has_released_term(const StewardWorker *worker)
 {
 	return worker->steward.transfer_slot != 0 && worker->steward.state != STEWARD_DRAINING &&
-		   worker->stopping_ms == 0;
+		   worker->stopping_ms == 0 &&
+		   worker->facts.now_ms < worker->steward.entered_ms + 2 * (uint64) worker->facts.timeout_ms;
 }
 
 /* Returns whether the state has changed. */

@@ -111,7 +111,7 @@ static void retain_wal(WalKeeper *keeper)
 	 * A standby's restartpoints lag by a whole checkpoint or more.  If all nodes waited for those, they would free their segments in batches
 	 * too large to recycle, and bulk loads would have to create new ones.  So a standby reports the checkpoints that it has replayed.
 	 */
-	if (!RecoveryInProgress() && redo > pg_atomic_read_u64(&physical_board->keep_lsn))
+	if (redo > pg_atomic_read_u64(&physical_board->keep_lsn))
 		pg_atomic_write_u64(&physical_board->keep_lsn, redo);
 	if (MyReplicationSlot == NULL)
 		acquire_slot();

@@ -136,7 +136,7 @@ static void take_report(struct control *control, int place, const struct control
 	bool has_our_data = control->system_id != 0 && report->system_id == control->system_id;
 
 	/* U19: a node without data is about to clone, and will then need the WAL from about here on. */
-	if (has_our_data && report->keep_lsn != 0)
+	if (has_our_data && report->keep_lsn != 0 && report->term == control->term)
 		keep_lsn = report->keep_lsn;
 	else if (keep_lsn == 0)
 		keep_lsn = control_keep_lsn(control);
@@ -240,6 +240,10 @@ static void claim(struct control *control, int place, const struct control_comma
 	control->primary_id = control->config.members[place].node_id;
 	control->primary_life = node->report.life;
 	control->fork = node->floor = node->report.position;
+	/* U19: checkpoints after the fork no longer count, and rewinds begin at the winner's last one. */
+	for (uint32_t i = 0; i < control->config.n_members && command->report.keep_lsn != 0; i++)
+		if (control->nodes[i].report.keep_lsn > command->report.keep_lsn)
+			control->nodes[i].report.keep_lsn = command->report.keep_lsn;
 	control->renewal_slot = control->slot;
 	control->renewal = (struct control_renewal){.timeout_ms = command->renewal.timeout_ms};
 	control->is_pinned =

@@ -708,12 +708,15 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 
 	if (t.place < 0 || is_in(steward, IN(DEPOSED) | IN(RESTARTING)))
 		return false;
-	*command = (struct control_command){
-		.report = {.term = facts->control->term, .life = facts->life, .keep_lsn = facts->keep_lsn},
-		.renewal = {.sent_ms = facts->now_ms, .timeout_ms = facts->timeout_ms}};
+	*command =
+		(struct control_command){.report = {.term = facts->control->term, .life = facts->life},
+								 .renewal = {.sent_ms = facts->now_ms, .timeout_ms = facts->timeout_ms}};
 	memcpy(command->report.address, facts->address, strnlen(facts->address, PAXOS_ADDRESS_MAX));
 	describe(&t, command);
 	command->kind = choose(&t, lease, command);
+	/* U19: any other node's last checkpoint may be after the fork, and its rewind needs the WAL from the one before. */
+	if (command->kind == CONTROL_CLAIM || steward_has_joined_term(steward, facts))
+		command->report.keep_lsn = facts->keep_lsn;
 	if (command->kind == CONTROL_REPORT)
 	{
 		term_begin_renewal(lease, facts->now_ms, facts->timeout_ms);
