@@ -348,10 +348,13 @@ static void call_next_hook(void *argument)
 {
 	const UtilityCall *call = argument;
 
+	if (protect_reindex_database(call->utility.statement->utilityStmt,
+								 call->utility.context == PROCESS_UTILITY_TOPLEVEL))
+		return;
 	/* Rewritten last, because primary mode decides by the schemas of a GRANT whether to replicate it. */
-	next_utility(admin_functions_omit_from_grant(call->utility.statement), call->utility.text,
-				 call->read_only_tree, call->utility.context, call->parameters, call->environment,
-				 call->receiver, call->completion);
+	next_utility(protect_omit_from_vacuum(admin_functions_omit_from_grant(call->utility.statement)),
+				 call->utility.text, call->read_only_tree, call->utility.context, call->parameters,
+				 call->environment, call->receiver, call->completion);
 }
 
 /* An error resets the setting too. */

@@ -423,8 +423,18 @@ static inline void compat_reindex_table(Oid table)
 
 #if PG_VERSION_NUM >= 170000
 #define compat_slot_is_failover_original(slot) ((slot)->data.failover && !(slot)->data.synced)
+#define compat_slot_is_synced(slot) ((slot)->data.synced)
 #else
 #define compat_slot_is_failover_original(slot) false
+#define compat_slot_is_synced(slot) false
+#endif
+
+/* What REINDEX DATABASE does; for who includes catalog/index.h. */
+#define COMPAT_REINDEXES_CATALOGS (PG_VERSION_NUM < 160000)
+#if PG_VERSION_NUM >= 170000
+#define compat_reindex_relation(table, flags, parameters) reindex_relation(NULL, table, flags, parameters)
+#else
+#define compat_reindex_relation(table, flags, parameters) reindex_relation(table, flags, parameters)
 #endif
 
 /* Takes a process off its queue of commits that wait for standbys. */

@@ -14,6 +14,7 @@
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
+#include "storage/procarray.h"
 #include "utils/json.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
@@ -160,6 +161,19 @@ static void break_deadlock(int pid)
 	(void) kill(pid, SIGINT);
 }
 
+/* Such a statement would otherwise stop all writes for as long as any role keeps a transaction open. */
+static void cancel_unless_superuser(int pid)
+{
+	const PGPROC *process = BackendPidGetProc(pid);
+	Oid role = process != NULL ? process->roleId : InvalidOid;
+
+	if (!OidIsValid(role) || superuser_arg(role))
+		return;
+	ereport(LOG, (errmsg("paxoskv is canceling the statement of process %d to let writes continue", pid),
+				  errdetail("Apply waits for the process, which is itself waiting for a lock.")));
+	(void) kill(pid, SIGINT);
+}
+
 static void append_blockers(StringInfo names, LOCKTAG tag, LOCKMODE mode)
 {
 	const LockData *all = GetLockStatusData();
@@ -182,6 +196,8 @@ static void append_blockers(StringInfo names, LOCKTAG tag, LOCKMODE mode)
 		appendStringInfoString(names, awaited != NIL ? ")" : "");
 		if (deadlock && blocker->pid != 0)
 			break_deadlock(blocker->pid);
+		else if (awaited != NIL && tag.locktag_type == LOCKTAG_RELATION && mode <= RowExclusiveLock)
+			cancel_unless_superuser(blocker->pid);
 	}
 }
 

@@ -6,6 +6,7 @@
  *	 object_access.c		DDL, checked while it runs
  *	 publications.c			publications and subscriptions, checked after their command has run
  *	 key_privileges.c		roles that have privileges on keys, and pg_dump of the keys
+ *	 maintenance.c			VACUUM FULL and REINDEX DATABASE by the database's owner
  *	 dumps.c				pg_dump by a role that cannot read the keys
  *
  * These checks are called from hooks, not triggers: they bind superusers, cover DDL and locks, and cannot be disabled.
@@ -104,6 +105,13 @@ extern void protect_check_role_name(const char *role, const char *action);
 extern bool protect_hides_statistics(Oid table, AttrNumber column);
 /* Whether row_security is off, but must be on for this command of pg_dump or pg_restore, which reads paxoskv.kv. */
 extern bool protect_needs_row_security(const Node *command);
+
+/* ---- maintenance.c */
+
+/* Returns the statement, or a copy without the tables that the user may not rebuild. */
+extern PlannedStmt *protect_omit_from_vacuum(PlannedStmt *plan);
+/* Returns true if it has run the command. */
+extern bool protect_reindex_database(const Node *command, bool is_top_level);
 
 /* ---- dumps.c */
 
