@@ -220,13 +220,16 @@ static bool may_lack_relayed_group(void)
 static bool has_finished_joining(void)
 {
 	const struct paxos_config *applied = &paxos_shared->members.table_config;
-	bool is_listed = false;
+	bool has_joined;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	/* A node that has applied its removal is no longer listed. */
+	has_joined =
+		paxos_shared->members.view.released && applied->epoch >= paxos_shared->members.view.config.epoch;
 	for (uint32 i = 0; i < applied->n_members; i++)
-		is_listed |= paxos_id_equal(&applied->members[i].store_id, &paxos_shared->store_id);
+		has_joined |= paxos_id_equal(&applied->members[i].store_id, &paxos_shared->store_id);
 	LWLockRelease(paxos_shared->status_lock);
-	return is_listed || pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_REMOVED;
+	return has_joined;
 }
 
 /*

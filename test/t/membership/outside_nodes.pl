@@ -46,6 +46,10 @@ $cluster->comes_to_show(3, 'SELECT role FROM paxos_status()', 'removed', 'the no
 like(as_app($_), qr/ERROR: .*removed/, "... so $_ fails") for @key_queries, $count, 'COPY replicated.t TO STDOUT';
 is(as_app("SET paxoskv.read_consistency = local; $count"), 0, '... unless the session asks for stale data');
 is($cluster->query(3, $count), 0, '... or is a superuser');
+$node->append_conf('postgresql.conf', "paxoskv.relay_roles = '+relayed'");
+preload('paxoskv');
+ok($cluster->wait_for('the node to read its tables', sub { as_app('SELECT 1') eq '1' }),
+	'a removed node that had finished joining still admits a role outside the relayed groups');
 $cluster->forget_node(3);
 
 done_testing();

@@ -59,6 +59,15 @@ subtest 'a server that has yet to join' => sub {
 	$cluster->query(4, 'CREATE ROLE handmade LOGIN');
 	like($cluster->login(4, 'user=handmade host=' . $cluster->node(4)->host),
 		qr/does not know whether the role is relayed/, 'refuses a role that may belong to a relayed group');
+
+	my ($apply, $adder) = ($cluster->worker_pid(4, 'apply'), $cluster->client(1));
+	kill 'STOP', $apply;
+	$adder->send("SELECT paxos_add_node(4, '127.0.0.1:${\$cluster->peer_port(4)}')");
+	$cluster->comes_to_show(4, 'SELECT epoch > 0 FROM paxos_status()', 't', 'it is added');
+	$cluster->query(1, 'SELECT paxos_remove_node(4)');
+	$cluster->comes_to_show(4, 'SELECT role FROM paxos_status()', 'removed', '... and removed before it has any data');
+	kill 'CONT', $apply;
+	like($cluster->login(4, 'user=handmade host=' . $cluster->node(4)->host), qr/does not know whether/, '... and still refuses that role');
 	$cluster->forget_node(4);
 };
 
