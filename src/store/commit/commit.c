@@ -26,6 +26,7 @@
 #include "store/commit/two_phase.h"
 #include "store/engine/applied_tables.h"
 #include "store/engine/engine.h"
+#include "store/shared/primary_board.h"
 
 /* ---------------------------------------------------------------- recognizing statements */
 
@@ -167,17 +168,22 @@ static bool take_and_check(WriteSet *change, CommitAddition add_writes)
 	while (IsSubTransaction())
 		ReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
+	/* Nothing below records the ID, so paxos_outcome() would call these writes "not applied". */
+	if (paxoskv_transaction_id[0] != '\0' && change->n_operations > 0 && change->n_rows == 0 &&
+		(paxoskv_physical || pg_atomic_read_u64(&primary_board->term) != 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 paxoskv_physical
+					 ? errmsg("cannot use paxoskv.transaction_id for deferred key writes in physical mode")
+					 : errmsg("cannot use paxoskv.transaction_id for deferred key writes together with local "
+							  "changes"),
+				 errdetail("This transaction was rolled back."),
+				 errhint("Write the keys with paxos_txn(), which takes a request ID.")));
 	if (change->n_rows == 0 && rows_held() == ROWS_NONE && needs_two_phases())
 	{
 		two_phase_check();
 		return true;
 	}
-	/* The local transaction is rolled back, so paxos_outcome() would call these writes "not applied". */
-	if (paxoskv_physical && paxoskv_transaction_id[0] != '\0' && change->n_operations > 0)
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot use paxoskv.transaction_id for deferred key writes in physical mode"),
-						errdetail("This transaction was rolled back."),
-						errhint("Write the keys with paxos_txn(), which takes a request ID.")));
 	change->settings = session_keep_settings();
 	local_effects_check();
 	/* A key may carry a number from nextval(), which a crash must not hand out again.  A rollback flushes no WAL. */

@@ -116,6 +116,19 @@ subtest 'transaction IDs' => sub {
 	like($cluster->query($secondary, "SELECT paxos_outcome('order-1')"), qr/^\(?applied/, 'any node knows the outcome');
 	is($cluster->try_as_app($sql)->{state}, '22023', 'a repetition is refused');
 	is(notes($secondary, 'once'), 1, '... and changes nothing');
+
+	my $begin = "BEGIN; SET LOCAL paxoskv.in_transaction = 'join'; SET LOCAL paxoskv.transaction_id =";
+	my $outcome = sub { $cluster->query($secondary, "SELECT outcome FROM paxos_outcome('$_[0]', give_up => true)") };
+	$cluster->query($primary, "$begin 'keys'; SELECT paxos_put('only', 'key'); COMMIT");
+	is($outcome->('keys') . ' ' . $cluster->get($secondary, 'only'), 'applied key', 'a transaction that writes only keys has an outcome');
+	is($cluster->try($primary, "$begin 'keys'; SELECT paxos_put('only', 'again'); COMMIT")->{state}, '22023', '... and cannot be repeated');
+	$one->ask("$begin 'loser'; SELECT paxos_delete('only')");
+	$cluster->put($secondary, 'only', 'changed');
+	is($one->ask('COMMIT')->{state} . ' ' . $outcome->('loser'), '40001 not applied', 'so has one that loses a conflict');
+	is($cluster->try($secondary, "$begin 'elsewhere'; SELECT paxos_put('only', ''); COMMIT")->{state}, '25006', 'a secondary cannot record it');
+	is($cluster->try($primary, "$begin 'local'; SELECT pg_current_xact_id(), paxos_put('only', ''); COMMIT")->{state},
+		'0A000', '... nor can the primary, if it may have changed local tables');
+	is($cluster->get($secondary, 'only'), 'changed', '... so these write nothing');
 };
 
 subtest 'a submitted COMMIT cannot be canceled' => sub {

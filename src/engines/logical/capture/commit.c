@@ -87,9 +87,19 @@ static struct
 
 static uint64 last_slot = 0;
 
+/* Only a command with steps records a transaction's ID correctly: any other is remembered even if it loses a conflict. */
+static bool has_only_keys_and_id(void)
+{
+	uint32 n_keys;
+
+	(void) deferred_writes_operations(&n_keys);
+	return n_keys > 0 && paxoskv_transaction_id[0] != '\0' && pg_atomic_read_u64(&primary_board->term) != 0 &&
+		   !TransactionIdIsValid(GetTopTransactionIdIfAny());
+}
+
 bool primary_commit_is_needed(void)
 {
-	return term_of_transaction() != 0;
+	return term_of_transaction() != 0 || has_only_keys_and_id();
 }
 
 void primary_commit_note_local_change(void)
@@ -594,6 +604,8 @@ void primary_check_xact_event(XactEvent event)
 	if (xact.awaits_fragile_rows)
 		fragile_rows_await();
 	moved_sequences_send();
+	if (event == XACT_EVENT_PRE_COMMIT && has_only_keys_and_id())
+		(void) term_begin_write("commit a transaction that has a paxoskv.transaction_id");
 	if (term_of_transaction() == 0)
 		return;
 	if (event == XACT_EVENT_PRE_PREPARE)
