@@ -13,6 +13,7 @@
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
 #include "storage/fd.h"
+#include "utils/memutils.h"
 
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
@@ -115,11 +116,18 @@ void archiving_take_over(const struct control *control)
 void archiving_follow(void)
 {
 	XLogSegNo segment = pg_atomic_read_u64(&physical_board->archived_lsn) / wal_segment_size;
-	List *history;
+	static List *history = NIL;
 
 	if (segment == 0 || RecoveryInProgress() || segment >= GetFlushRecPtr(NULL) / wal_segment_size)
 		return;
-	history = readTimeLineHistory(GetWALInsertionTimeLine());
+	/* A primary's timeline changes only with a restart. */
+	if (history == NIL)
+	{
+		MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+		history = readTimeLineHistory(GetWALInsertionTimeLine());
+		MemoryContextSwitchTo(context);
+	}
 	while (segment < GetFlushRecPtr(NULL) / wal_segment_size &&
 		   !XLogArchiveIsBusy(segment_name(segment, history)))
 		segment++;
