@@ -36,3 +36,9 @@ int port_parse(const char *text)
 		port = 10 * port + (*text - '0');
 	return port <= UINT16_MAX ? port : PORT_INVALID;
 }
+
+bool host_is_loopback(const char *host)
+{
+	return strcmp(host, "localhost") == 0 || strcmp(host, "::1") == 0 ||
+		   (strncmp(host, "127.", 4) == 0 && host[strspn(host, "0123456789.")] == '\0');
+}

@@ -428,6 +428,9 @@ static struct state_message full_state(void)
 	m.connections = UINT32_MAX - 1, m.connection_limit = UINT32_MAX;
 	m.details.certificate_ends_at = INT64_MAX, m.details.ssl_ends_at = -1;
 	m.details.wal_limit = UINT64_MAX, m.details.replay_lag_ms = UINT64_MAX - 1;
+	m.details.catalog_xmin = UINT32_MAX, m.details.pending_restarts = UINT32_MAX - 1;
+	m.details.uptime_s = UINT64_MAX;
+	memset(m.details.idle_slot, 's', sizeof(m.details.idle_slot) - 1);
 	memset(m.details.replay_error, 'e', sizeof(m.details.replay_error) - 1);
 	memset(m.configuration, 'c', sizeof(m.configuration) - 1);
 	m.log.first_slot = UINT64_MAX / 2, m.log.n = LOG_HASHES_MAX;

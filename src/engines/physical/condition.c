@@ -12,10 +12,13 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/postmaster.h"
+#include "replication/slot.h"
 #include "storage/fd.h"
 #include "utils/timestamp.h"
 #include "utils/varlena.h"
 
+#include "base/host_port.h"
+#include "pg_compat.h"
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
 #include "serving/term/succession.h"
@@ -122,24 +125,42 @@ static bool archiving_fails(TimestampTz promoted_at)
 	return fails;
 }
 
-static bool is_loopback(const char *address)
+/* This worker holds the node's own slot, so that is active.  A synchronized copy follows its original. */
+static void find_idle_slot(void)
 {
-	return strncmp(address, "127.", 4) == 0 || strncmp(address, "localhost", 9) == 0 ||
-		   strncmp(address + (address[0] == '['), "::1", 3) == 0;
+	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : InvalidXLogRecPtr;
+	NameData name = {{0}};
+
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+		XLogRecPtr kept = slot->data.restart_lsn;
+
+		if (slot->in_use && slot->active_pid == 0 && !compat_slot_is_synced(slot) &&
+			!compat_slot_is_invalid(slot) && kept != InvalidXLogRecPtr &&
+			kept + (uint64) max_wal_size_mb * 1024 * 1024 < end)
+			name = slot->data.name;
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	strlcpy(paxos_shared->state.vitals.idle_slot, NameStr(name), NAMEDATALEN);
+	LWLockRelease(paxos_shared->status_lock);
 }
 
 /* A standby streams even with the default of listen_addresses.  Behind paxoskv.sql_address there may be a proxy on this machine. */
 static bool listens_locally(void)
 {
-	bool is_enough = paxoskv_sql_address[0] != '\0' || is_loopback(term_own_sql_address());
+	struct host_port own = host_port_parse(term_own_sql_address());
+	bool is_enough = paxoskv_sql_address[0] != '\0' || host_is_loopback(pnstrdup(own.host, own.host_length));
 	List *hosts;
 	ListCell *cell;
 
 	(void) SplitGUCList(pstrdup(ListenAddresses), ',', &hosts);
 	foreach (cell, hosts)
-		if (is_enough || !is_loopback(lfirst(cell)))
+		if (is_enough || !host_is_loopback(lfirst(cell)))
 			return false;
-	return term_own_sql_address()[0] != '\0';
+	return own.host_length > 0;
 }
 
 void condition_measure(void)
@@ -157,6 +178,7 @@ void condition_measure(void)
 	}
 	else if (archiving_fails(Max(promoted_at, PgStartTime)))
 		vitals |= VITAL_ARCHIVING_FAILS;
+	find_idle_slot();
 	pg_atomic_write_u32(&board->physical, vitals);
 	pg_atomic_write_u64(&board->replay_lag_ms, lag_ms);
 	pg_atomic_write_u64(&board->term_keeper_ms, clock_ms());

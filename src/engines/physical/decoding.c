@@ -19,8 +19,53 @@
 #include "engines/physical/senders.h"
 #include "serving/term/term.h"
 #include "store/client/replies.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
 
 #define POLL_MS 50
+
+/* ---------------------------------------------------------------- the catalogs' horizon (U31) */
+
+/* Returns the oldest that the other nodes have told, or only that one if "node_id" is not 0. */
+static TransactionId told_catalog_xmin(uint32 node_id)
+{
+	const StateBoard *board = &paxos_shared->state;
+	TransactionId oldest = InvalidTransactionId;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (const NodeState *node = board->nodes; node < board->nodes + board->n_nodes; node++)
+		if (node->connected &&
+			(node_id != 0 ? node->node_id == node_id : node->node_id != (uint32) paxoskv_node_id))
+			oldest = TransactionIdOlder(oldest, node->details.catalog_xmin);
+	LWLockRelease(paxos_shared->status_lock);
+	return oldest;
+}
+
+/* The value is never saved with the slot, because a standby would report it as its own, and it could then never advance. */
+void decoding_hold_catalogs(void)
+{
+	TransactionId needed = told_catalog_xmin(0);
+
+	if (RecoveryInProgress() || needed == MyReplicationSlot->effective_catalog_xmin)
+		return;
+	SpinLockAcquire(&MyReplicationSlot->mutex);
+	MyReplicationSlot->effective_catalog_xmin = needed;
+	SpinLockRelease(&MyReplicationSlot->mutex);
+	ReplicationSlotsComputeRequiredXmin(false);
+	pg_atomic_write_u32(&paxos_shared->state.vitals.held_catalog_xmin, needed);
+}
+
+void decoding_divert_feedback(char *catalog_xmin, uint32 primary_id)
+{
+	TransactionId held = told_catalog_xmin(primary_id);
+	TransactionId needed;
+
+	memcpy(&needed, catalog_xmin, sizeof(needed));
+	needed = pg_ntoh32(needed);
+	pg_atomic_write_u32(&paxos_shared->state.vitals.needed_catalog_xmin, needed);
+	if (TransactionIdIsValid(held) && TransactionIdPrecedesOrEquals(held, needed))
+		memset(catalog_xmin, 0, sizeof(needed));
+}
 
 /* ---------------------------------------------------------------- on the primary */
 

@@ -50,6 +50,8 @@
 #define STATUS_UPDATE 'r'
 #define WAL_END_OFFSET(type) ((type) == WAL_DATA ? 9 : 1)
 #define FLUSHED_OFFSET 9
+#define FEEDBACK 'h'
+#define CATALOG_XMIN_OFFSET 17
 
 struct WalReceiverConn
 {
@@ -390,6 +392,9 @@ static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 		elog(ERROR, "unexpected message of %d bytes for the primary", length);
 	memcpy(message + 1, &header, sizeof(header));
 	memcpy(message + HEADER_BYTES, bytes, length);
+	if (bytes[0] == FEEDBACK)
+		decoding_divert_feedback(message + HEADER_BYTES + CATALOG_XMIN_OFFSET,
+								 connection.control->primary_id);
 	if (bytes[0] == STATUS_UPDATE)
 	{
 		XLogRecPtr flushed = get_lsn(bytes + FLUSHED_OFFSET);

@@ -20,6 +20,7 @@
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
+#include "engines/physical/decoding.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/rejoin.h"
@@ -116,6 +117,7 @@ static void retain_wal(WalKeeper *keeper)
 	if (MyReplicationSlot == NULL)
 		acquire_slot();
 	advance_slot(keeper, redo);
+	decoding_hold_catalogs();
 }
 
 /* ---------------------------------------------------------------- other chores */

@@ -29,10 +29,15 @@ struct state_details
 	int64_t certificate_ends_at; /* the node's own, or a CA of its chain */
 	int64_t ssl_ends_at;         /* those in ssl_cert_file */
 
+	uint64_t uptime_s;
+	uint32_t pending_restarts; /* how many of the compared settings await a restart */
+
 	/* In physical mode. */
 	uint64_t wal_limit; /* how many bytes of WAL it would retain for other members */
 	uint64_t replay_lag_ms;
 	char replay_error[256];
+	char idle_slot[64];    /* on a standby, an inactive replication slot that retains much WAL */
+	uint32_t catalog_xmin; /* U31: what a standby's slots need, or what the primary holds for them */
 };
 
 struct state_message

@@ -45,6 +45,10 @@ static void put_vitals(Paxoskv__State *to, const struct state_message *message)
 	to->wal_limit = message->details.wal_limit;
 	to->replay_lag_ms = message->details.replay_lag_ms;
 	to->replay_error = (char *) message->details.replay_error;
+	to->uptime_s = message->details.uptime_s;
+	to->pending_restarts = message->details.pending_restarts;
+	to->idle_slot = (char *) message->details.idle_slot;
+	to->catalog_xmin = message->details.catalog_xmin;
 }
 
 bool wire_encode_state(const struct state_message *message, const struct paxos_id *cluster_id,
@@ -170,6 +174,10 @@ static void get_vitals(struct state_message *m, const Paxoskv__State *from)
 	m->details.wal_limit = from->wal_limit;
 	m->details.replay_lag_ms = from->replay_lag_ms;
 	get_text(m->details.replay_error, sizeof(m->details.replay_error), from->replay_error);
+	m->details.uptime_s = from->uptime_s;
+	m->details.pending_restarts = from->pending_restarts;
+	get_text(m->details.idle_slot, sizeof(m->details.idle_slot), from->idle_slot);
+	m->details.catalog_xmin = from->catalog_xmin;
 }
 
 enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct wire_decoded *d)

@@ -18,6 +18,7 @@
 #define REPLAY_BLOCKED_MS 1000
 #define REPLAY_LAG_MS 5000
 #define CERTIFICATE_WARNING_DAYS 30
+#define ROLLING_RESTART_S SECS_PER_HOUR
 #define CANNOT_VOTE (VITAL_LOG_FULL | VITAL_LOG_HANGS)
 #define CANNOT_SERVE                                                                                         \
 	(VITAL_REFUSES_CALLS | VITAL_LOG_FULL | VITAL_LOG_HANGS | VITAL_STOPPING | VITAL_CONNECTIONS_FULL)
@@ -324,6 +325,27 @@ static void check_configuration(Checker *checker)
 			psprintf("Node %u differs from node %u in %s.", node->id, model->id, names->data),
 			"Make the same change on all nodes, and reload their configuration. Neither the files nor ALTER "
 			"SYSTEM are replicated.");
+}
+
+/* The comparison above goes by the files, because the values in effect also differ during a rolling restart. */
+static void check_restart(Checker *checker)
+{
+	const Evidence *evidence = checker->evidence;
+	const NodeEvidence *node = checker->node;
+
+	for (const NodeEvidence *other = evidence->nodes; other < evidence->nodes + evidence->n_nodes; other++)
+	{
+		if (!has_configuration(node) || !has_configuration(other) ||
+			other->details.uptime_s < ROLLING_RESTART_S ||
+			other->details.pending_restarts >= node->details.pending_restarts)
+			continue;
+		report(checker, DEGRADED,
+			   psprintf("Node %u needs a restart, and until then runs with other settings than node %u.",
+						node->id, other->id),
+			   "Restart it. Column pending_restart of pg_settings on that node shows which settings will "
+			   "change.");
+		return;
+	}
 }
 
 /* ---------------------------------------------------------------- with a primary */
@@ -634,6 +656,22 @@ static void check_retained_wal(Checker *checker)
 				 "max_slot_wal_keep_size.");
 }
 
+/* A former primary keeps its slots, and their consumers have moved on. */
+static void check_slots(Checker *checker)
+{
+	const char *slot = checker->node->details.idle_slot;
+
+	if (slot[0] != '\0')
+		report(checker, DEGRADED,
+			   psprintf("Node %u is a standby, and its inactive replication slot \"%s\" retains more WAL "
+						"than max_wal_size.",
+						checker->node->id, slot),
+			   psprintf(
+				   "Unless its consumer will return to that node, run SELECT pg_drop_replication_slot('%s') "
+				   "there, as a superuser with the option paxoskv.relay=off.",
+				   slot));
+}
+
 /* ---------------------------------------------------------------- the table */
 
 typedef enum Scope
@@ -667,6 +705,7 @@ static const struct
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"standby", check_standby, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"retained_wal", check_retained_wal, EACH_MEMBER, IN_PHYSICAL_MODE},
+	{"slots", check_slots, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},
 	{"successor", check_successor, ONCE, WITH_TERM},
@@ -678,6 +717,7 @@ static const struct
 	{"connections", check_room_for_sessions, EACH_LIVE_MEMBER, WITH_TERM},
 	{"copies", check_copies, ONCE, IN_PRIMARY_MODE},
 	{"configuration", check_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
+	{"configuration", check_restart, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"certificate", check_certificates, EACH_LIVE_MEMBER, ALWAYS},
 };
 

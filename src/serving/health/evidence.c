@@ -80,6 +80,7 @@ static NodeEvidence read_answer(uint32 node_id, uint64 asked, uint64 *log_end)
 	}
 	LWLockRelease(paxos_shared->status_lock);
 	(void) to_ascii(node.details.replay_error);
+	(void) to_ascii(node.details.idle_slot);
 	return node;
 }
 
@@ -206,6 +207,8 @@ Evidence *evidence_gather(void)
 	evidence->view = primary_read_view();
 	if (!paxoskv_physical)
 		return evidence;
+	if (evidence->can_read_keys)
+		client_read_node_options(&evidence->status);
 	evidence->view.primary_id = replicator->read_term(&evidence->view.term);
 	for (NodeEvidence *node = evidence->nodes; node < evidence->nodes + evidence->n_nodes; node++)
 		node->wal = replicator->describe_member(node->id, node->vitals);

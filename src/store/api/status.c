@@ -277,6 +277,7 @@ Datum paxoskv_read_member(PG_FUNCTION_ARGS)
 	RowBuilder row = row_begin(MEMBER_COLUMNS);
 
 	client_status(status);
+	client_read_node_options(status);
 	for (int i = 0; i < status->n_nodes; i++)
 		if (!PG_ARGISNULL(0) && status->nodes[i].node_id == (uint32) PG_GETARG_INT32(0))
 			node = &status->nodes[i];

@@ -154,6 +154,8 @@ extern void client_adopt_log(void);
 
 /* Copies the workers' last published status; works in every state, also while dormant. */
 extern void client_status(NodeStatus *status);
+/* Needs a transaction.  Adds what only the tables can tell on a standby in physical mode, which does not apply the log (U25). */
+extern void client_read_node_options(NodeStatus *status);
 
 /* Whether this server is a member of a formed cluster, and its paxoskv.database: for the 55006 refusals. */
 extern bool client_is_member(void);

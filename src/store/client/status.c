@@ -4,8 +4,11 @@
 #include "postgres.h"
 
 #include "access/xlog.h"
+#include "access/table.h"
 
+#include "store/catalog/kv_scan.h"
 #include "store/client/client.h"
+#include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
 bool client_preloaded(void)
@@ -110,4 +113,27 @@ void client_extension_created(void)
 {
 	if (paxos_shared != NULL)
 		shmem_wake_apply();
+}
+
+void client_read_node_options(NodeStatus *status)
+{
+	KeyRange range = key_range_of_prefix(MEMBERS_PARTITION, strlen(MEMBERS_PARTITION), "", 0);
+	struct declared_set declared = {0};
+	Relation table;
+	KvScan scan;
+
+	if (!paxoskv_physical || !RecoveryInProgress() || (table = store_try_open_table("kv")) == NULL)
+		return;
+	for (kv_scan_begin(&scan, &range, NULL); kv_scan_next(&scan);)
+		declared_take(&declared, &status->cluster_id, scan.key, scan.key_length, kv_scan_value(&scan),
+					  scan.value_length);
+	kv_scan_end(&scan);
+	table_close(table, AccessShareLock);
+	for (MemberStatus *node = status->nodes; node < status->nodes + status->n_nodes; node++)
+	{
+		node->options = *declared_options(&declared, node->node_id);
+		if (node->options.replica && strcmp(node->state, "copying") == 0 &&
+			(!node->applied_known || node->applied_slot > 0))
+			strlcpy(node->state, "replica", sizeof(node->state));
+	}
 }

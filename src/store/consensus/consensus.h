@@ -550,7 +550,7 @@ extern struct state_details own_details(const ConsensusWorker *consensus);
 /* own_configuration.c: the first reads the files, at the start and after a reload.  The others return what it has found. */
 extern void own_configuration_read(void);
 extern const char *own_configuration(void);
-extern int64 own_ssl_ends_at(void);
+extern struct state_details own_configuration_details(void);
 
 /* ---- blocking_flush.c */
 

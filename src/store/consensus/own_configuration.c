@@ -5,6 +5,8 @@
  */
 #include "postgres.h"
 
+#include <sys/stat.h>
+
 #include "libpq/hba.h"
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
@@ -22,7 +24,8 @@
 #define CUSTOM_BYTES_MAX (STATE_CONFIGURATION_MAX / 2)
 
 static char configuration[STATE_CONFIGURATION_MAX];
-static int64 ssl_ends_at = 0;
+static struct state_details details;
+static time_t started_at;
 
 static uint64 hash_next(uint64 hash, const char *text)
 {
@@ -199,6 +202,9 @@ static void add_settings(StringInfo text)
 		if (is_custom ? is_default || strncmp(setting->name, "cnpg.", strlen("cnpg.")) == 0
 					  : !is_compared(setting))
 			continue;
+		/* No restart changes a value that the command line or physical mode overrides. */
+		details.pending_restarts +=
+			(setting->status & GUC_PENDING_RESTART) != 0 && setting->source <= PGC_S_FILE;
 		hash = hash_value(setting, configured_value(setting, lines));
 		if (!is_custom)
 			(void) add_entry(text, setting->name, is_default, hash);
@@ -216,11 +222,14 @@ void own_configuration_read(void)
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv configuration", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(memory);
 	StringInfo text = makeStringInfo();
+	struct stat options;
 
+	started_at = stat("postmaster.opts", &options) == 0 ? options.st_mtime : time(NULL);
+	details.pending_restarts = 0;
 	(void) add_entry(text, "pg_hba.conf", false, hash_rules());
 	add_settings(text);
 	strlcpy(configuration, text->data, sizeof(configuration));
-	ssl_ends_at = EnableSSL ? tls_file_ends_at(GetConfigOption("ssl_cert_file", false, false)) : 0;
+	details.ssl_ends_at = EnableSSL ? tls_file_ends_at(GetConfigOption("ssl_cert_file", false, false)) : 0;
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(memory);
 }
@@ -230,7 +239,8 @@ const char *own_configuration(void)
 	return configuration;
 }
 
-int64 own_ssl_ends_at(void)
+struct state_details own_configuration_details(void)
 {
-	return ssl_ends_at;
+	details.uptime_s = (uint64) Max(time(NULL) - started_at, 0);
+	return details;
 }

@@ -109,9 +109,7 @@ struct state_details own_details(const ConsensusWorker *consensus)
 {
 	VitalsBoard *board = &paxos_shared->state.vitals;
 	struct transport_security security = {0};
-	struct state_details details = {.ssl_ends_at = own_ssl_ends_at(),
-									.wal_limit = pg_atomic_read_u64(&board->wal_limit),
-									.replay_lag_ms = pg_atomic_read_u64(&board->replay_lag_ms)};
+	struct state_details details = own_configuration_details();
 
 	if (consensus->transport != NULL)
 		(void) transport_connection_security(consensus->transport, (uint32) paxoskv_node_id, &security);
@@ -122,6 +120,13 @@ struct state_details own_details(const ConsensusWorker *consensus)
 
 		strlcpy(details.replay_error, error, sizeof(details.replay_error));
 		pfree(error);
+		details.wal_limit = pg_atomic_read_u64(&board->wal_limit);
+		details.replay_lag_ms = pg_atomic_read_u64(&board->replay_lag_ms);
+		details.catalog_xmin = pg_atomic_read_u32(RecoveryInProgress() ? &board->needed_catalog_xmin
+																	   : &board->held_catalog_xmin);
+		LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+		strlcpy(details.idle_slot, board->idle_slot, sizeof(details.idle_slot));
+		LWLockRelease(paxos_shared->status_lock);
 	}
 	return details;
 }

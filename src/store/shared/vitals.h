@@ -63,9 +63,12 @@ typedef struct VitalsBoard
 	pg_atomic_uint64 measured_ms;      /* and when */
 	pg_atomic_uint64 term_keeper_ms;   /* the term keeper, or the WAL keeper: when it last took a turn */
 	pg_atomic_uint32 physical;         /* the WAL keeper: the Vitals of physical mode, */
-	pg_atomic_uint64 wal_limit;        /* and these two of struct state_details */
+	pg_atomic_uint64 wal_limit;        /* and these four of struct state_details */
 	pg_atomic_uint64 replay_lag_ms;
-	pg_atomic_uint32 reload; /* the postmaster: VITAL_RELOAD_FAILED, or 0 */
+	char idle_slot[NAMEDATALEN]; /* under status_lock */
+	pg_atomic_uint32 held_catalog_xmin;
+	pg_atomic_uint32 needed_catalog_xmin; /* the WAL receiver: a standby tells this one instead */
+	pg_atomic_uint32 reload;              /* the postmaster: VITAL_RELOAD_FAILED, or 0 */
 } VitalsBoard;
 
 /*

@@ -65,6 +65,15 @@ set_settings($_, "shared_preload_libraries = 'plpgsql,paxoskv'") for 1, 2;
 $cluster->stop(3);
 $cluster->start(3);
 comes_to_be_healthy($cluster, 2, '... so a rolling restart that adds one is healthy');
+utime 0, time - 7200, $cluster->node(3)->data_dir . '/postmaster.opts';
+$cluster->node(3)->reload;
+comes_to_report($cluster, 2, '\Adegraded 1 configuration .* restart.*\ndegraded 2 configuration .* node 3\. .*pending_restart.*\z', '... unless it has stalled for hours');
+for my $id (1, 2)
+{
+	$cluster->stop($id);
+	$cluster->start($id);
+}
+comes_to_be_healthy($cluster, 2);
 
 # ---------------------------------------------------------------- pg_hba.conf
 

@@ -42,6 +42,26 @@ $cluster->change('INSERT INTO t VALUES (1)');
 arrives('1', 'a commit arrives');
 wait_for_slots() if $has_failover_slots;
 
+if ($has_failover_slots)
+{
+	my $horizon = "SELECT catalog_xmin FROM pg_replication_slots WHERE slot_name = 'feed'";
+	my $dead_rows = sub { $cluster->try(1, "VACUUM (VERBOSE, PROCESS_TOAST off) $_[0]")->{err} =~ /(\d+) are dead but not yet removable/ ? $1 : die 'no count' };
+	$subscriber->safe_psql('postgres', 'ALTER SUBSCRIPTION feed DISABLE');
+	$cluster->wait_for('the stream to end', sub { $cluster->query(1, "SELECT active FROM pg_replication_slots WHERE slot_name = 'feed'") eq 'f' });
+	$cluster->change('CREATE TABLE churn AS SELECT 1 AS n; DELETE FROM churn; CREATE TYPE gone AS ENUM (\'a\'); DROP TYPE gone');
+	ok(eval { $cluster->wait_for('VACUUM', sub { $dead_rows->('churn') == 0 }) }, 'a stalled consumer does not hold back VACUUM of a table');
+
+	my $syncer = $cluster->query(2, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'slotsync worker'");
+	my $dropped = $cluster->query(1, 'SELECT pg_current_xact_id()');
+	$cluster->freeze_asleep(2, $syncer);
+	$subscriber->safe_psql('postgres', 'ALTER SUBSCRIPTION feed ENABLE');
+	my $has_passed = sub { $cluster->query(1, 'SELECT pg_current_xact_id(), pg_log_standby_snapshot()'); $cluster->query($_[0], $horizon) > $dropped };
+	$cluster->wait_for("the slot to advance on node $_", sub { $has_passed->($_) }) for 1, 3;
+	is($dead_rows->('pg_enum'), 1, "a standby's copy of the slot still holds back that of the catalogs");
+	kill 'CONT', $syncer;
+	ok($cluster->wait_for('VACUUM', sub { $has_passed->(2) && $dead_rows->('pg_enum') == 0 }), '... until it has advanced too');
+}
+
 my @senders = split ' ', $cluster->query(1, "SELECT pid FROM pg_stat_replication WHERE application_name LIKE 'paxoskv%'");
 my $client = $cluster->client(1);
 $cluster->freeze_asleep(1, @senders);

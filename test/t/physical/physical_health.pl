@@ -113,6 +113,22 @@ $cluster->stop(3);
 $cluster->start(3);
 comes_to_be_healthy($cluster, 2);
 
+my $replica = 'SELECT state, zone FROM paxoskv.nodes WHERE node_id = 3';
+$cluster->change("SELECT paxos_alter_node(3, voter => false, zone => 'east')");
+$cluster->comes_to_show($_, $replica, 'replica|east', "node $_ shows a replica and its zone") for $cluster->ids;
+comes_to_report($cluster, 2, $too_small, '... which a standby does not expect to vote');
+$cluster->query(1, "SELECT paxos_alter_node(3, voter => true, zone => '')");
+
+# The primary's own slots have consumers that can return.
+$cluster->query($_, "SELECT pg_create_physical_replication_slot('left_behind', true)") for 1, 3;
+configure($_, "SET max_wal_size = '32MB'") for 1, 3;
+switch_wal(1) for 1 .. 3;
+comes_to_report($cluster, 2, '\Adegraded 3 slots .* "left_behind".*\z', 'an inactive slot that retains WAL on a standby');
+my ($remedy) = health_of($cluster, 2) =~ /(SELECT pg_drop\S+\))/;
+$cluster->query($_, $remedy) for 1, 3;
+comes_to_be_healthy($cluster, 2, '... until the hint is followed');
+configure($_, 'RESET max_wal_size') for 1, 3;
+
 # ---------------------------------------------------------------- archiving
 
 sub set_archive_status { my ($id, $status) = @_; return PaxosKV::Cluster::write_lines(file($id, 'archive_status'), $status); }
@@ -186,6 +202,9 @@ $cluster->wait_for(
 	});
 comes_to_report($cluster, $witness, 'degraded 1 retained_wal Node 1 needs \d+ MB of WAL', '... until that nears its limit');
 
+# A standby that had flushed the pages of the lost commits could not even become consistent.
+$cluster->change('CHECKPOINT');
+$cluster->query($witness, 'CHECKPOINT');
 my ($segment, $offset) = split /\|/, $cluster->query($primary, 'INSERT INTO t VALUES (1); SELECT * FROM pg_walfile_name_offset(pg_current_wal_insert_lsn())');
 $cluster->query($primary, 'INSERT INTO t SELECT generate_series(1, 100)');
 $cluster->kill($primary);

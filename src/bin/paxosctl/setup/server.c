@@ -4,7 +4,6 @@
  * Under sudo, only the join file and the service manager get root's privileges.  All other paths and programs are named by the server,
  * and are therefore used as its user.
  */
-#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -55,12 +54,6 @@ void local_use_database(struct setup *setup, const char *database)
 }
 
 /* Other names do not count, because Debian maps a machine's own name to a loopback address. */
-bool host_is_loopback(const char *host)
-{
-	return strcmp(host, "localhost") == 0 || strcmp(host, "::1") == 0 ||
-		   ntohl(inet_addr(host)) >> 24 == IN_LOOPBACKNET;
-}
-
 /* Waits while the server is starting or recovering, and until that time for it to appear.  Returns whether it is up. */
 static bool await_server(struct setup *setup, int64_t until)
 {

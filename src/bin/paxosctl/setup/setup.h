@@ -26,6 +26,7 @@
 #include <sys/types.h>
 
 #include "ask.h"
+#include "base/host_port.h"
 #include "base/physical_files.h"
 #include "base/role_names.h"
 #include "session.h"
@@ -170,7 +171,6 @@ const char *sql_read_file(struct connection *connection, const char *path);
 const char *sql_password(struct connection *connection, const char *password);
 
 /* server.c */
-bool host_is_loopback(const char *host);
 /* Connects to the local server, and checks that it can be set up.  Root acts as the server's user from here on. */
 void local_open(struct setup *setup);
 /* Switches between the server's user and the one that has run paxosctl. */
