@@ -48,8 +48,7 @@ static void connect_to_member(struct setup *setup)
 				(node->trouble == NULL || strstr(node->trouble, DBA_ROLE) == NULL))
 				node = &member->nodes[i];
 		}
-		else if (i == member->n_nodes - 1 ||
-				 first_value(sql_try(
+		else if (first_value(sql_try(
 					 member, "SELECT role NOT IN ('joining', 'removed') FROM @paxos_status()"))[0] == 't')
 			return;
 	}
@@ -408,7 +407,7 @@ static enum exit_status join(struct setup *setup)
 	local_open(setup);
 	connect_to_member(setup);
 	check_versions(setup);
-	if ((is_physical = strcmp(sql_setting(&setup->member, "paxoskv.physical"), "on") == 0))
+	if ((is_physical = sql_is_physical(&setup->member)))
 	{
 		check_majority(setup);
 		standby_connect_to_primary(setup, &setup->member, connection_setting(&setup->member, "password"));

@@ -51,8 +51,6 @@ void prepare_admin_login(struct connection *connection, struct address address, 
 /* Until a node has published its address, this assumes that all use the same port. */
 const char *list_sql_addresses(struct connection *member)
 {
-	bool is_physical = strcmp(sql_setting(member, "paxoskv.physical"), "on") == 0;
-
 	return sql_value(
 		member,
 		keep_format(
@@ -60,9 +58,10 @@ const char *list_sql_addresses(struct connection *member)
 			"coalesce(nullif((%s), ''),"
 			" regexp_replace(n.address, '\\d+$', current_setting('port'))) AS address FROM paxoskv.nodes AS n"
 			" WHERE state <> 'leaving' GROUP BY 2) AS members",
-			is_physical ? "SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = n.node_id"
-						: "SELECT split_part(value, E'\\n', 1) FROM paxoskv.kv WHERE partition = "
-						  "'paxoskv:cluster' AND key = 'primary/node/' || n.node_id"));
+			sql_is_physical(member)
+				? "SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = n.node_id"
+				: "SELECT split_part(value, E'\\n', 1) FROM paxoskv.kv WHERE partition = "
+				  "'paxoskv:cluster' AND key = 'primary/node/' || n.node_id"));
 }
 
 /* ---------------------------------------------------------------- writing */

@@ -241,7 +241,7 @@ static enum exit_status leave(struct setup *setup)
 	local_open(setup);
 	departure.id = sql_setting(&setup->local, "paxoskv.node_id");
 	departure.log_directory = local_configured(setup, "paxoskv.log_directory");
-	departure.is_physical = strcmp(sql_setting(&setup->local, "paxoskv.physical"), "on") == 0;
+	departure.is_physical = sql_is_physical(&setup->local);
 	if (local_enter_database(setup, sql_setting(&setup->local, "paxoskv.database")))
 		steps = check_node(setup, &departure);
 	else

@@ -244,6 +244,11 @@ const char *sql_setting(struct connection *connection, const char *name)
 	return sql_value(connection, "SELECT current_setting($1, true)", name);
 }
 
+bool sql_is_physical(struct connection *connection)
+{
+	return strcmp(sql_setting(connection, "paxoskv.physical"), "on") == 0;
+}
+
 /* Files are read as bytea, because their comments need not be valid UTF8. */
 const char *sql_read_file(struct connection *connection, const char *path)
 {

@@ -166,6 +166,7 @@ const char *first_value(const PGresult *rows);
 void sql_execute(struct connection *connection, const char *text);
 bool sql_try_execute(struct connection *connection, const char *text);
 const char *sql_setting(struct connection *connection, const char *name);
+bool sql_is_physical(struct connection *connection);
 const char *sql_read_file(struct connection *connection, const char *path);
 /* Returns a literal with the password's verifier, so that the password cannot reach the server log. */
 const char *sql_password(struct connection *connection, const char *password);
