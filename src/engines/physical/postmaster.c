@@ -14,6 +14,7 @@
 
 #include "access/twophase.h"
 #include "access/xlog.h"
+#include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
 #include "common/controldata_utils.h"
 #include "miscadmin.h"
@@ -188,7 +189,6 @@ static void prepare_restarts(void)
 	if (restarts == MAP_FAILED)
 		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
 	hold_life();
-	restarts->has_run = getenv(RESTARTED) != NULL;
 	if ((notify_socket = getenv("NOTIFY_SOCKET")) != NULL)
 		notify_start = notify_socket[0];
 	on_proc_exit(at_exit, (Datum) 0);
@@ -345,6 +345,23 @@ static void create_file(const char *path)
 	(void) close(file);
 }
 
+static void (*next_redo)(XLogReaderState *record);
+
+/* PostgreSQL would pause if the WAL asks for higher settings, and that would look like the recovery's target.  A restart raises them. */
+static void redo_while_restoring(XLogReaderState *record)
+{
+	bool changes_settings = (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_PARAMETER_CHANGE;
+	bool is_hot = EnableHotStandby;
+
+	EnableHotStandby = is_hot && !changes_settings;
+	next_redo(record);
+	EnableHotStandby = is_hot;
+	if (is_hot && changes_settings && postmaster_lacks_resources())
+		ereport(FATAL,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("paxoskv is restarting the server to adapt its settings to those in the WAL")));
+}
+
 /*
  * The configuration is still that of a node, whose cluster may be running.  Applications would take the server for that node, and its new
  * timeline would collide with the cluster's next one in the archive.  So it is closed to the network, and holds its WAL back.
@@ -362,6 +379,10 @@ bool postmaster_runs_restored_data(void)
 	override("archive_command", "");
 	override("archive_library", "");
 	(void) raise_resources(false);
+	save_command_line();
+	prepare_restarts();
+	next_redo = RmgrTable[RM_XLOG_ID].rm_redo;
+	RmgrTable[RM_XLOG_ID].rm_redo = redo_while_restoring;
 	ereport(LOG, (errmsg("paxoskv is inactive, because this server was restored from a backup"),
 				  errdetail("The server accepts only local connections, and archives no WAL."),
 				  errhint("To make it a new cluster, run \"paxosctl init --physical\". To keep it as a plain "
@@ -396,6 +417,7 @@ void postmaster_start(void)
 		rejoin();
 	override_settings();
 	prepare_restarts();
+	restarts->has_run = getenv(RESTARTED) != NULL;
 }
 
 void postmaster_start_as_standby(void)

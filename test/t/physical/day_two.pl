@@ -99,6 +99,9 @@ subtest 'failovers' => sub {
 
 	# The winner of an election is killed before it has any WAL of its term.
 	my ($winner, $other) = grep { $_ != $primary } 1 .. 3;
+	# The next primary raises a setting that a recovery has to match, and that the backup does not have.
+	on($_, 'ALTER SYSTEM SET max_locks_per_transaction = 100') for 1 .. 3;
+	$cluster->node($other)->restart;
 	my $term = on($primary, 'SELECT term FROM paxos_status()');
 	on($winner, "ALTER SYSTEM SET paxoskv.suspend_at = 'promotion'; SELECT pg_reload_conf()");
 	my $transfer = $cluster->begin_ctl($other, undef, 'transfer-primary', $winner);
@@ -151,6 +154,7 @@ subtest 'restoring' => sub {
 	cmp_ok(on(1, "SELECT paxos_put('new', 'cluster')"), '>', $revision, '... and repeats no revision');
 	for my $id (2, 3)
 	{
+		$cluster->node($id)->adjust_conf('postgresql.auto.conf', 'max_locks_per_transaction', undef);
 		$cluster->node($id)->start;
 		like($cluster->set_up($id, 'join', '-y', '--discard-old'), qr/^0 .*This server is node $id/s, "the old node $id joins it");
 	}

@@ -169,7 +169,7 @@ bool local_is_preloaded(struct setup *setup)
 
 bool local_runs_physical_mode(struct setup *setup)
 {
-	return local_is_preloaded(setup) && strcmp(sql_setting(&setup->local, "paxoskv.physical"), "on") == 0;
+	return local_is_preloaded(setup) && sql_is_physical(&setup->local);
 }
 
 bool local_is_standby(struct setup *setup)
@@ -184,15 +184,17 @@ void local_refuse_standby(struct setup *setup)
 			"this server is a standby\nHINT:  Run \"init\" on its primary, and \"join\" on empty servers.");
 }
 
-/* By default, a recovery pauses at its target. */
+/* By default, a recovery pauses at its target.  Before that, the server may restart to raise a setting. */
 void local_plan_end_of_recovery(struct setup *setup)
 {
 	static const char is_replaying[] =
 		"SELECT CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state() <> 'paused' END";
+	const PGresult *row = sql_try(&setup->local, is_replaying);
 
-	if (sql_is_true(&setup->local, is_replaying))
+	if (first_value(row)[0] == 't')
 		remark("waiting for the recovery to reach its target");
-	while (sql_is_true(&setup->local, is_replaying))
+	for (; row != NULL ? first_value(row)[0] == 't' : await_server(setup, now_ms() + START_MS);
+		 row = sql_try(&setup->local, is_replaying))
 		setup_pause();
 	if (local_is_standby(setup))
 		plan_statement(setup, PROMOTE,
