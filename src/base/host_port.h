@@ -33,7 +33,7 @@ struct host_port host_port_parse(const char *text);
 /* Returns 0 to 65535, or PORT_INVALID for any other text and for NULL. */
 int port_parse(const char *text);
 
-/* Takes a host without brackets or port, and resolves no name. */
+/* Takes a host without brackets or port, and resolves no name, because Debian maps a machine's own to a loopback address. */
 bool host_is_loopback(const char *host);
 
 #endif /* PAXOSKV_BASE_HOST_PORT_H */

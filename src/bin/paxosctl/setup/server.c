@@ -53,7 +53,6 @@ void local_use_database(struct setup *setup, const char *database)
 	connection_set(&setup->local, "dbname", database);
 }
 
-/* Other names do not count, because Debian maps a machine's own name to a loopback address. */
 /* Waits while the server is starting or recovering, and until that time for it to appear.  Returns whether it is up. */
 static bool await_server(struct setup *setup, int64_t until)
 {
