@@ -36,6 +36,25 @@
       {{ paxoskv_found_settings.results | selectattr('stdout', 'defined') | selectattr('stdout')
          | map(attribute='item') | reject('equalto', inventory_hostname) | list or [inventory_hostname] }}
 
+# A server that lists only itself would form a second cluster if it lost its data.  With this setting it cannot form the first one
+# either, so it gets it only once there is another member.  That member writes it, because --limit may exclude the first server.
+- name: Make a server that formed the cluster alone ask to rejoin if it loses its data
+  ansible.builtin.lineinfile:
+    path: "{{ paxoskv_directory }}/conf.d/paxoskv.conf"
+    regexp: ^paxoskv[.]join =
+    insertafter: ^paxoskv[.]peers =
+    line: "paxoskv.join = '{{ paxoskv_its_others }}'"
+  loop: >-
+    {{ paxoskv_found_settings.results | selectattr('stdout', 'defined')
+       | selectattr('stdout', 'search', "paxoskv[.]peers = '[^,']+'") | rejectattr('stdout', 'search', 'paxoskv[.]join = ')
+       | map(attribute='item') | reject('equalto', inventory_hostname) | list }}
+  delegate_to: "{{ item }}"
+  throttle: 1
+  vars:
+    paxoskv_its_others: >-
+      {{ paxoskv_all_nodes.split(',') | reject('match', hostvars[item].paxoskv_node_id ~ '=')
+         | map('regex_replace', '^[0-9]+=', '') | join(',') }}
+
 - name: Wait until the new node has copied the primary
   ansible.builtin.command:
     argv: "{{ paxoskv_do + ['await'] }}"
