@@ -25,6 +25,30 @@
     paxoskv_would_be: >-
       {{ lookup('ansible.builtin.template', 'paxoskv.conf.j2').splitlines() | select('match', paxoskv_identity) | list }}
 
+# A cluster of one forms at its first write, and answers no new server before that.  If another server is configured or cannot
+# be asked, this one may instead have lost its data.  The later tasks deal with a server that is down.
+- name: Form a cluster of one that is about to grow
+  ansible.builtin.command:
+    argv:
+      [runuser, -u, postgres, --, psql, --cluster, "{{ paxoskv_version }}/{{ paxoskv_postgresql_cluster }}", -XqAtw, -c,
+       "SELECT paxos_delete('none', 'paxosctl_joins') FROM paxos_status() WHERE role = 'unformed'"]
+    chdir: /
+  environment:
+    PGDATABASE: "{{ paxoskv_database }}"
+  loop: "{{ paxoskv_configured | map(attribute='item') | list }}"
+  delegate_to: "{{ item }}"
+  run_once: true
+  register: paxoskv_formed
+  changed_when: paxoskv_formed.stdout | default('') | length > 0
+  failed_when: false
+  when:
+    - paxoskv_found_settings.results | length > 1
+    - paxoskv_found_settings.results | rejectattr('stdout', 'defined') | list | length == 0
+    - paxoskv_configured | length == 1
+    - paxoskv_configured[0].stdout is search("paxoskv[.]peers = '[^,']+'")
+  vars:
+    paxoskv_configured: "{{ paxoskv_found_settings.results | selectattr('stdout', 'defined') | selectattr('stdout') | list }}"
+
 - name: Read the existing shared_preload_libraries
   ansible.builtin.command:
     argv: "{{ paxoskv_do + ['libraries'] }}"

@@ -36,8 +36,8 @@
       {{ paxoskv_found_settings.results | selectattr('stdout', 'defined') | selectattr('stdout')
          | map(attribute='item') | reject('equalto', inventory_hostname) | list or [inventory_hostname] }}
 
-# A server that lists only itself would form a second cluster if it lost its data.  With this setting it cannot form the first one
-# either, so it gets it only once there is another member.  That member writes it, because --limit may exclude the first server.
+# A server that lists only itself would form a second cluster if it lost its data.  With this setting it cannot form the first
+# one either, so it must wait for another member.  That member writes it, because --limit may exclude the first server.
 - name: Make a server that formed the cluster alone ask to rejoin if it loses its data
   ansible.builtin.lineinfile:
     path: "{{ paxoskv_directory }}/conf.d/paxoskv.conf"
