@@ -336,12 +336,13 @@ static enum exit_status admit(struct setup *setup, const struct node_spec *node,
 
 	remark("waiting for node %s to have the cluster's data", node->id);
 	setup_note_change();
+	/* The admission goes on even if this command is interrupted. */
+	if (member_would_form_cluster(setup))
+		make_member_rejoin(setup, address);
 	if (node->is_physical)
 		standby_admit(setup, node, call);
 	else
 		(void) sql_rows(&setup->member, call, node->id, address);
-	if (member_would_form_cluster(setup))
-		make_member_rejoin(setup, address);
 	release_id(setup, node->id);
 	addresses = list_sql_addresses(&setup->member);
 	update_join_file(setup, node, addresses);
