@@ -308,7 +308,7 @@ static void check_alter(const AlterTableStmt *alter, bool recomputes)
 						psprintf("ALTER ... %s", unsupported_action(command->subtype)),
 						"The action depends on local objects, or would interfere with the replication of "
 						"rows.",
-						"See docs/using/migrations.md for the supported DDL.");
+						"See docs/frozen/migrations.md for the supported DDL.");
 				break;
 		}
 	}

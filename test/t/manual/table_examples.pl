@@ -23,7 +23,7 @@ sub first_line { my ($text) = @_; my ($line) = $text =~ /^(.{1,70})/; return $li
 
 # ---------------------------------------------------------------- examples
 
-my $pages = page('using/tables') . section('using/retries', 'Retrying transactions') . page('using/migrations');
+my $pages = page('frozen/multi-writer') . section('using/retries', 'Retrying transactions') . page('frozen/migrations');
 my $examples = 0;
 while ($pages =~ /^((?:    .*\n|\n(?=    ))+)/mg)
 {
@@ -43,7 +43,7 @@ is($cluster->query(1, q{INSERT INTO public.customers (name) VALUES ('new') RETUR
 $cluster->query(1, $_) for 'CREATE TABLE notes (a int)', q{CREATE FUNCTION change_orders() RETURNS void LANGUAGE sql AS 'UPDATE replicated.orders SET amount = 0'};
 my $rows = $cluster->query(1, 'SELECT * FROM replicated.orders ORDER BY id');
 my %refused = (statement => 0, definition => 0);
-my $restrictions = section('using/tables', 'Restrictions') . section('using/migrations', 'Unsupported DDL');
+my $restrictions = section('frozen/multi-writer', 'Restrictions') . section('frozen/migrations', 'Unsupported DDL');
 while ($restrictions =~ /^\| `([A-Z].*?)` \| (?:(\w{5}) \| )?/mg)
 {
 	my ($statement, $state) = ($1, $2);

@@ -1,4 +1,4 @@
-# docs/operating/adopting.md: a plain server with data and a write load becomes a cluster, and loses nothing when it is killed.
+# docs/frozen/adopting.md: a plain server with data and a write load becomes a cluster, and loses nothing when it is killed.
 # Then a schema is adopted on the formed cluster, and everything is let go again.
 
 use strict;

@@ -91,7 +91,7 @@ sub connect_to
 sub error_class { my ($result) = @_; return $result->{state} =~ s/^(?:2[23]...|54000)$/bad data/r; }
 
 # Only the primary refuses a value that fits an index because of how it happens to be compressed; see the limits in
-# docs/using/applications.md.  If the primary has loaded the value from a snapshot, PostgreSQL itself cannot build the index.
+# docs/frozen/primary-mode.md.  If the primary has loaded the value from a snapshot, PostgreSQL itself cannot build the index.
 # That needs a compressed value in a column whose storage no longer allows compression, which the plain server must confirm.
 # The primary also refuses a statement after which no dump could attach a partition.
 sub is_known_refusal
