@@ -3,7 +3,7 @@
  *
  * The core is one node of a Multi-Paxos cluster, stepped by its host.  It is pure: no I/O, no clock, no
  * allocation, no PostgreSQL.  The PostgreSQL worker and the simulator host the very
- * same code.  Rules are cited by name (B3, X2, D7); docs/internals/protocol.md has them.
+ * same code.  Rules are cited by name (B3, X2, D7); docs/internals/consensus.md has them.
  *
  * How a host drives it:
  *
@@ -198,7 +198,7 @@ struct paxos_watermark
 
 /* ---------------------------------------------------------------- messages */
 
-/* What each says, and who answers what: docs/internals/protocol.md. */
+/* What each says, and who answers what: docs/internals/consensus.md. */
 enum paxos_message_type
 {
 	PAXOS_HEARTBEAT = 1,

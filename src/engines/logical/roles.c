@@ -1,5 +1,8 @@
 /*
  * roles.c - replicates roles, their memberships and settings, and privileges that predate replication.
+ *
+ * If the first replicated schema is empty, no copy follows, so the primary sends what all but the local roles have lost or gained on
+ * built-in objects.  A node skips the objects that it lacks, as it would in a copy (M17).
  */
 #include "postgres.h"
 

@@ -1,5 +1,5 @@
 /*
- * policy.h - the policy, that is, privileges on keys and quotas, as rows of the store (section V of docs/internals/protocol.md).  Pure.
+ * policy.h - the policy, that is, privileges on keys and quotas, as rows of the store (section V of docs/internals/store.md).  Pure.
  *
  * The rows are in MEMBERS_PARTITION, so the state hash, snapshots and backups cover them.  This is version 1 of their format:
  *

@@ -1,5 +1,5 @@
 /*
- * shards.h - what commands have to do with shards (section N of docs/internals/protocol.md).  Pure.
+ * shards.h - what commands have to do with shards (docs/internals/shards.md).  Pure.
  *
  * These operations need ENTRY_FEATURE_SHARDS.  "Row"
  * means a key of MEMBERS_PARTITION (shards/rules/rows.h), and "range" a partition, a start key, and an end key as the value or none.

@@ -1,5 +1,5 @@
 /*
- * steps.h - a transaction of the primary as bytes (section M of docs/internals/protocol.md).  Pure.
+ * steps.h - a transaction of the primary as bytes (docs/internals/logical.md).  Pure.
  *
  * A transaction is a stream of steps, each {1 kind, 4 length, payload}.  The stream is cut into parts at arbitrary bytes, and
  * each part is the value of an OPERATION_STEPS, whose key is

@@ -1,5 +1,5 @@
 /*
- * backup.h - backups, restores and archives, as the SQL functions use them (section Z of docs/internals/protocol.md).
+ * backup.h - backups, restores and archives, as the SQL functions use them (docs/internals/backups.md).
  *
  *	 job.c			the worker of a backup or restore, and the pipe to it
  *	 dump.c			the backup worker: a manifest, and then a snapshot

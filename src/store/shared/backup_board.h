@@ -1,5 +1,5 @@
 /*
- * backup_board.h - the state of restores and archives in shared memory (section Z of docs/internals/protocol.md).
+ * backup_board.h - the state of restores and archives in shared memory (docs/internals/backups.md).
  */
 #ifndef PAXOSKV_SHARED_BACKUP_BOARD_H
 #define PAXOSKV_SHARED_BACKUP_BOARD_H

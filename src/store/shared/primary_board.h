@@ -1,7 +1,7 @@
 /*
  * primary_board.h - the term in shared memory: who holds it, whether this node may write, and which sessions depend on it.
  *
- * This is in the store because its workers publish and extend the term.  Section M of docs/internals/protocol.md has the rules.
+ * This is in the store because its workers publish and extend the term.  The rules are in docs/internals/serving.md.
  *
  *	 the apply worker	 publishes the keys under "primary/" whenever a command changes them (apply/term.c)
  *	 the term keeper	 claims, renews and releases this node's term (serving/term/keeper.c)

@@ -3,7 +3,7 @@
  *
  * The apply worker appends changes after it commits them and before it reports them as applied (H1).  A reader copies data
  * first, then checks that the writer has not overwritten it (H3).  Positions are byte offsets that never decrease.  The rules
- * are in section H of docs/internals/protocol.md.
+ * are in section H of docs/internals/store.md.
  */
 #ifndef PAXOSKV_SHARED_WATCH_H
 #define PAXOSKV_SHARED_WATCH_H

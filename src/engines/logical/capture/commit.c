@@ -9,6 +9,8 @@
  *
  * From the moment that the last part is submitted, the transaction must not abort: the other nodes may replay it.  If it aborts
  * all the same, it is an orphan.  Its steps stay in the queue, the term ends, and this node replays them like a secondary.
+ *
+ * Nothing is sent before COMMIT while ABANDONED_PARTS_MAX parts are waiting for a cleanup, which an open transaction can hold up.
  */
 #include "postgres.h"
 

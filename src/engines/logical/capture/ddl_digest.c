@@ -1,5 +1,9 @@
 /*
  * ddl_digest.c - lists the objects that a statement has created, changed and dropped, and compares two such lists.
+ *
+ * The check for rewritten tables needs no digest, so it also works across major versions.  It leaves out unlogged tables, extensions'
+ * scripts, snapshots, restores and the steps of version 0.4.0.  Invalid indexes differ between nodes, so a dropped index counts only if its
+ * table remains, and replay has either dropped a valid index that the primary did not drop, or kept a valid one that it did (M29).
  */
 #include "postgres.h"
 

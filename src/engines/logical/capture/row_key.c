@@ -1,5 +1,9 @@
 /*
  * row_key.c - chooses the columns by which other nodes find a table's old rows (M10).
+ *
+ * A key that is not unique also gets the columns of all B-tree and hash indexes.  Otherwise an index with few distinct values, or wrong
+ * statistics, could turn milliseconds on the primary into minutes of replay, during which there is no successor.  A key with a regproc or
+ * regoper is not used, because reading it can fail for a row that the primary is still able to delete.
  */
 #include "postgres.h"
 

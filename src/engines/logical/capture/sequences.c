@@ -4,6 +4,9 @@
  * Sequences are ordinary ones, and PostgreSQL has no hook in nextval().  It does leave a lock until the transaction ends, by which
  * we find the sequences that a transaction has used.  A number may be drawn in one transaction and stored by another, even if the
  * first is rolled back, so moved sequences go into a shared set, and every commit carries the whole set.
+ *
+ * If the set overflows, the next commit carries all replicated sequences.  The positions of a cycling sequence are numbered in the order in
+ * which they were read, because their values do not tell which is the later one.
  */
 #include "postgres.h"
 

@@ -1,5 +1,7 @@
 /*
  * write_counts.c - counts a transaction's notes by table, and compares them with the statistics' counts.
+ *
+ * Nothing is counted while track_counts is off, so it is forced on (M30).  The counts are compared whenever notes become steps.
  */
 #include "postgres.h"
 

@@ -8,6 +8,11 @@
  * Each class has its own queue, so that small transactions never wait behind a bulk load or a migration.
  * Size does not reveal every expensive transaction, such as a DELETE from a table without an index, so replay also reports slow changes.
  * A change is what one transaction does to one table.  Changes with the same signature are expected to cost about the same.
+ *
+ * Pacing begins at half of TARGET_MS.  Small transactions get between half and twice their replay rate, and exactly that rate at TARGET_MS.
+ * Each other class gets as little as a tenth.  The report has the slow signatures that have recently taken the most time, and any others
+ * count towards the small class.  Each has its own cost and queue, and together they get the share of one class.  A small transaction also
+ * waits in the queue of each of its slow changes.  A cost counts for no more than the backlog, because it may be days old (M36).
  */
 #include "postgres.h"
 

@@ -1,5 +1,8 @@
 /*
  * adaptation.c - changes a replayed statement, where it would otherwise fail or have another result than on the primary.
+ *
+ * A replayed REVOKE, unlike one in a dump, cascades, because only local roles can depend on what the primary has revoked without CASCADE
+ * (M27).
  */
 #include "postgres.h"
 

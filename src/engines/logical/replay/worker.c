@@ -4,6 +4,8 @@
  * It runs apart from the apply worker, so that a long index build or a step that fails delays no key, lock or lease.  It rests while
  * this node is the primary, and while apply keeps up by itself (direct.c).
  * When the node has won a term, the worker first drains the queue, and then lets sessions write.
+ *
+ * Replay is not bound by temp_file_limit, because the primary may have sorted in memory what has to go to disk here (M6).
  */
 #include "postgres.h"
 

@@ -1,5 +1,5 @@
 /*
- * rows.h - the rows in which a shard keeps its state (section N of docs/internals/protocol.md).  Pure.
+ * rows.h - the rows in which a shard keeps its state (docs/internals/shards.md).  Pure.
  *
  * They are in MEMBERS_PARTITION, so the state hash, snapshots and backups cover them, and their revisions are plain slots.  This is
  * version 1 of their format.  Fields are encoded as in codec.h, and the first three rows and "move" begin with that version.
