@@ -71,10 +71,8 @@ PAGE = {
 # The rows of the table in README.md, which repeat ratios of the page.
 SUMMARY = {
     'put of a key, 1 and 64 clients': [Key('compare', 'put', 'leader', n) for n in (1, 64)],
+    'put of 10 kB': [Key('compare', 'put-10kB', 'leader', 8)],
     'linearizable get on a follower, against a plain SELECT, 1 and 64 clients': [Key('compare', 'get', 'follower', n) for n in (1, 64)],
-    "pgbench's TPC-B in primary mode": [Key('primary', 'tpcb', 'primary', 16)],
-    'the same through the relay, against HAProxy': [Key('primary', 'tpcb', 'relay', 16)],
-    'bulk load in primary mode': [Key('primary', 'load', 'primary', 1)],
 }
 
 GOALS = [

@@ -9,7 +9,7 @@ package PaxosKV::KeyModel;
 # Revisions cannot be predicted.  Each write makes a "version", which takes the first revision that is reported for it, provided
 # that this is higher than any that the key had before.
 #
-# The permitted differences between paths are those of "The same on every path" in docs/using/keys.md, and are selected by two flags:
+# The permitted differences between paths are those of "The same on every path" in docs/using/transactions.md, and are selected by two flags:
 #
 #   deferred   writes have no revision or time until commit(), and ranges cannot be deleted
 #   split      a call on several keys may report no revision or time for its own writes, and ranges cannot be deleted

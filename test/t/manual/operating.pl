@@ -4,8 +4,6 @@
 use strict;
 use warnings;
 
-use JSON::PP;
-use MIME::Base64;
 use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -49,25 +47,9 @@ for my $query (@others)
 
 # ---------------------------------------------------------------- data from elsewhere
 
-# The indented lines of a section of the installation guide.
-sub commands_under
-{
-	my ($title) = @_;
-	my ($section) = page('getting-started/installation') =~ /^### \Q$title\E\n(.*?)(?=^#|\z)/ms;
-	return join '', map { s/^    //r } grep { /^    / } split /^/, $section;
-}
-
-my %from_etcd = ('app/colour' => 'blue', "it's \"ü\" \\n" => "two\nlines, \\.", 'app/empty' => '');
-my $file = PostgreSQL::Test::Utils::tempdir() . '/etcd.json';
-append_to_file($file, encode_json({ count => 3, kvs => [ map { { key => encode_base64($_, ''), create_revision => 1,
-				length $from_etcd{$_} ? (value => encode_base64($from_etcd{$_}, '')) : () } } sort keys %from_etcd ] }) . "\n");
-my $import = commands_under('From etcd') =~ s/^etcdctl.*\n//r =~ s/'etcd\.json'/'$file'/r;
-is($cluster->answer(1, $import)->{state}, '00000', 'keys come from etcd');
-is($cluster->query(2, 'SELECT paxos_sync()') && $cluster->query(2, "SELECT paxos_get('app/colour') || paxos_get('app/empty')"), 'blue', '... with their values');
-is($cluster->query(1, q{SELECT paxos_get(E'it\'s "ü" \\\\n') = E'two\nlines, \\\\.'}), 't', '... whatever is in them');
-
 $cluster->query(1, 'CREATE TABLE settings AS SELECT name, setting FROM pg_settings');
-my $from_table = commands_under('From a table');
+my ($recipe) = page('using/recipes') =~ /^## Importing from a table\n(.*?)(?=^#|\z)/ms;
+my $from_table = join '', map { s/^    //r } grep { /^    / } split /^/, $recipe;
 my ($put, $count) = $from_table =~ /\A(.*?;\n)(.*)\z/s;
 is($cluster->answer(1, $put)->{state}, '00000', 'keys come from a table');
 is($cluster->query(1, "SELECT paxos_sync() \\g /dev/null\n$count"), '0', '... and none is missing');

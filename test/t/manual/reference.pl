@@ -150,7 +150,17 @@ sub run_block
 sub first_line { my ($block) = @_; my ($line) = $block =~ /^(?!-- )(.{1,60})/m; return $line; }
 
 $cluster->query($_, 'CREATE TABLE orders (id int PRIMARY KEY, flag_key text)') for $cluster->ids;
-for my $name (sort keys %document)
+
+# The README's first block becomes an ordinary role, and the others run as that role.
+my ($login, @usage) = grep { /^[A-Z]+ / } blocks($document{'README.md'});
+my ($set_role, $role) = $login =~ /^(SET ROLE (\w+);\n)/m or die "README.md does not begin its examples with SET ROLE\n";
+run_block(1, $login, 'README.md: ' . first_line($login));
+is($cluster->query(1, "${set_role}SELECT current_user, current_setting('is_superuser')"), "$role|off", '... which is no superuser');
+cmp_ok(scalar @usage, '>', 0, '... and has examples to run');
+run_block(1, $set_role . $_, "README.md, as $role: " . first_line($_)) for @usage;
+is($cluster->get(2, 'apple'), 'red', '... with the effect that they describe');
+
+for my $name (grep { $_ ne 'README.md' } sort keys %document)
 {
 	for my $block (grep { /^(?:-- |SELECT|CREATE (?!EXTENSION)|GRANT|REVOKE|ALTER|DO|INSERT)\b/ } blocks($document{$name}))
 	{

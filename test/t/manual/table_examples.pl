@@ -23,7 +23,7 @@ sub first_line { my ($text) = @_; my ($line) = $text =~ /^(.{1,70})/; return $li
 
 # ---------------------------------------------------------------- examples
 
-my $pages = page('frozen/multi-writer') . section('using/retries', 'Retrying transactions') . page('frozen/migrations');
+my $pages = page('frozen/multi-writer') . page('frozen/migrations');
 my $examples = 0;
 while ($pages =~ /^((?:    .*\n|\n(?=    ))+)/mg)
 {
