@@ -1,4 +1,4 @@
-# The backup commands of docs/operating/dumps.md, as typed, bring back every row as it was.
+# The backup commands of docs/frozen/operating.md, as typed, bring back every row as it was.
 
 use strict;
 use warnings;
@@ -8,8 +8,8 @@ use PaxosKV::Tables;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $manual = slurp_file("$ENV{TESTDIR}/docs/operating/dumps.md");
-my ($section) = $manual =~ /^## Multi-writer tables\n(.*?)^## /ms;
+my $manual = slurp_file("$ENV{TESTDIR}/docs/frozen/operating.md");
+my ($section) = $manual =~ /^## Exporting multi-writer tables\n(.*?)^## /ms;
 my ($backup, $restore) = $section =~ /^    (.+)$/mg;
 my $directory = PostgreSQL::Test::Utils::tempdir;
 

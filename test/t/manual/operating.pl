@@ -12,7 +12,7 @@ sub page { my ($name) = @_; return slurp_file("$ENV{TESTDIR}/docs/$name.md"); }
 
 my ($monitoring) = page('operating/monitoring') =~ /^## Health checks\n(.*?)(?=^## |\z)/ms;
 my ($restart) = page('operating/failover') =~ /^## Rolling restart\n.*?^    (SELECT .*?);$/ms;
-my @alerts = $monitoring =~ /^\| `(SELECT .*?)` \|/mg;
+my @alerts = page('operating/troubleshooting') =~ /^\| `(SELECT .*?)` \|/mg;
 my @others = ($monitoring . page('operating/troubleshooting')) =~ /^    ((?:SELECT|SET) .*?);/mg;
 cmp_ok(scalar @alerts, '>=', 8, 'there are queries to alert on');
 cmp_ok(scalar @others, '>=', 10, 'and others');

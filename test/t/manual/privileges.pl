@@ -1,4 +1,4 @@
-# The predefined roles can do what docs/operating/security.md says, and see no more.
+# The predefined roles can do what docs/operating/security.md and privileges.md say, and see no more.
 
 use strict;
 use warnings;
@@ -9,13 +9,14 @@ use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 my $security = slurp_file("$ENV{TESTDIR}/docs/operating/security.md");
+my $privileges = slurp_file("$ENV{TESTDIR}/docs/operating/privileges.md");
 
 sub as { my ($role, $statement, $id) = @_; return $cluster->answer($id // 1, "SET ROLE $role; $statement"); }
 
 # ---------------------------------------------------------------- the table of functions
 
 my %documented;
-while ($security =~ /^\| (`paxos_.*?) \| (.*?) \|/mg)
+while ($privileges =~ /^\| (`paxos_.*?) \| (.*?) \|/mg)
 {
 	my ($names, $role) = ($1, $2);
 	$documented{$_} = join ' ', sort $role =~ /`(\w+)`/g for $names =~ /`(\w+)`/g;
@@ -26,7 +27,7 @@ FROM pg_proc, aclexplode(proacl) WHERE proname LIKE 'paxos\_%' GROUP BY proname
 SQL
 # Only paxosctl calls these, so the user's manual omits them.  They must not be granted to any role.
 $documented{"paxos_restore_$_"} = '' for qw(begin write finish);
-is_deeply(\%documented, \%granted, 'docs/operating/security.md names every function with the role that the grants give it');
+is_deeply(\%documented, \%granted, 'docs/operating/privileges.md names every function with the role that the grants give it');
 
 # ---------------------------------------------------------------- views
 

@@ -65,7 +65,7 @@ $cluster->query(1, q{SET ROLE app; INSERT INTO replicated.bills ("order") SELECT
 my $all_rows = 'SELECT o.*, b.id FROM replicated.orders AS o JOIN replicated.bills AS b ON "order" = o.id ORDER BY 1';
 my $directory = PostgreSQL::Test::Utils::tempdir;
 my $other = PaxosKV::Cluster->new(nodes => 1);
-my @commands = section('operating/dumps', 'Multi-writer tables') =~ /^    (psql .*)$/mg;
+my @commands = section('frozen/operating', 'Exporting multi-writer tables') =~ /^    (psql .*)$/mg;
 is(scalar @commands, 2, 'one command for a backup, and one to restore it');
 for my $command (@commands)
 {

@@ -75,7 +75,7 @@ restart_with(3, 'hot_standby = on');
 is($cluster->login(3, $app, 'TABLE t'), 1, 'a physical standby is open');
 $cluster->node(3)->promote;
 is_closed(3, 'a promoted standby');
-my ($open) = grep { /^ALTER DATABASE shop RESET/ } map { s/^\s+//r } PaxosKV::Config::code_lines('operating/upgrading');
+my ($open) = grep { /^ALTER DATABASE shop RESET/ } map { s/^\s+//r } PaxosKV::Config::code_lines('frozen/operating');
 $cluster->query(3, $open =~ s/shop/postgres/r);
 is($cluster->login(3, $app, 'INSERT INTO t VALUES (2) RETURNING n'), 2, "the manual's step opens it");
 $cluster->forget_node(3);

@@ -35,7 +35,7 @@ my ($backup, $backed_up) = ($cluster->back_up, state_of($cluster));
 my $archiver = PaxosKV::Ctl->new($cluster)->start('archive', $archive);
 $cluster->wait_for('the base backup', sub { () = glob "$archive/*.pxb" });
 
-my @readiness_checks = grep { /^SELECT .*lag\w* > 100/ } PaxosKV::Config::code_lines('operating/failover');
+my @readiness_checks = grep { /^SELECT .*lag\w* > 100/ } map { PaxosKV::Config::code_lines($_) } qw(operating/failover frozen/operating);
 is(scalar @readiness_checks, 2, 'the manual has two queries for a rolling restart');
 
 sub upgrade
