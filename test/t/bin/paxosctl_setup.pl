@@ -150,8 +150,9 @@ subtest 'leave' => sub {
 	$cluster->wait_for('a healthy cluster', sub { $cluster->ctl(1, '-d', $database, 'health') =~ /^0 / });
 	like($cluster->ctl(2, 'leave', '--yes'), qr/^0 /, 'a node leaves');
 	like($cluster->ctl(3, 'leave', '--keep', '--yes'), qr/^2 .*multi-writer.*replicate replicated/s, 'no table is left unwritable');
-	$cluster->ctl(3, '-d', $database, 'transfer-primary', 3);
-	$cluster->ctl(3, '-d', $database, 'replicate', 'replicated');
+	# The servers have joined at the same time, so either may have become node 3.
+	like($cluster->ctl(3, '-d', $database, 'transfer-primary', $cluster->query(3, 'SHOW paxoskv.node_id')), qr/^0 /, '... once the server is the primary');
+	like($cluster->ctl(3, '-d', $database, 'replicate', 'replicated'), qr/^0 /, '... and the hint was followed');
 	like($cluster->ctl(3, 'leave', '--keep', '--yes'), qr/^0 /, 'another is kept');
 	like($cluster->ctl(1, 'leave', '--keep', '--yes'), qr/^2 .*has been removed/s, '... and no second one');
 	like($cluster->ctl(1, 'leave', '--yes'), qr/^0 /, '... so the third is closed');
