@@ -23,7 +23,7 @@ pgtree:
 	@tools/install-deps build
 	@tools/pgtree
 
-#: make demo           start three servers, kill one under load and keep writing; the cluster stays up afterwards
+#: make demo           show keys and then a whole server surviving a kill under load; the key store stays up afterwards
 demo:
 	@tools/demo
 
