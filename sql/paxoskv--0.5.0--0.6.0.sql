@@ -264,6 +264,9 @@ BEGIN
 END
 $$;
 
+-- vacuumdb names every table, and would fail for the database's owner.
+GRANT USAGE ON SCHEMA paxoskv TO pg_database_owner;
+
 -- ---------------------------------------------------------------- constraints
 
 -- Some applications' migrations rename every unique constraint in the database.  This comes last, because its lock blocks apply.

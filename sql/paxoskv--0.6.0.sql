@@ -813,6 +813,8 @@ REVOKE ALL ON FUNCTION
 FROM PUBLIC;
 
 GRANT USAGE ON SCHEMA paxoskv TO pg_monitor;
+-- vacuumdb names every table, and would fail for the database's owner.
+GRANT USAGE ON SCHEMA paxoskv TO pg_database_owner;
 GRANT SELECT ON paxoskv.nodes, paxoskv.changes, paxoskv.configurations, paxoskv.stat_log, paxoskv.snapshot_progress TO pg_monitor;
 -- Whoever has been granted the view has to be able to call it.
 GRANT EXECUTE ON FUNCTION paxoskv.read_snapshot_remaining(integer) TO PUBLIC;

@@ -185,6 +185,22 @@ static void refuse_extension_change(const char *what, const char *name)
 					errhint("Only ALTER EXTENSION ... UPDATE can change the extension's objects.")));
 }
 
+/*
+ * A superuser's tool calls our functions by their qualified names, so a new schema of that name would get its calls.  Replay must accept
+ * what an older primary has accepted.
+ */
+static void check_function_schema(const char *name)
+{
+	Oid extension = get_extension_oid(PAXOSKV_EXTENSION, true);
+
+	if (OidIsValid(extension) && MyProcPort != NULL && !superuser() && client_in_store_database() &&
+		get_namespace_oid(name, true) == extension_schema(extension))
+		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+						errmsg("permission denied to rename schema \"%s\"", name),
+						errdetail("It contains extension \"%s\".", PAXOSKV_EXTENSION),
+						errhint("Rename it as a superuser.")));
+}
+
 static void check_rename(const RenameStmt *rename)
 {
 	if (rename->renameType == OBJECT_DATABASE)
@@ -194,6 +210,8 @@ static void check_rename(const RenameStmt *rename)
 	else if (rename->renameType == OBJECT_SCHEMA && strcmp(rename->subname, PAXOSKV_SCHEMA) == 0 &&
 			 OidIsValid(get_extension_oid(PAXOSKV_EXTENSION, true)))
 		refuse_extension_change("schema", PAXOSKV_SCHEMA);
+	else if (rename->renameType == OBJECT_SCHEMA)
+		check_function_schema(rename->subname);
 	else
 		check_definition_of(rename->relation);
 }

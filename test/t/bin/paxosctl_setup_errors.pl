@@ -66,6 +66,12 @@ $cluster->query(1, "SET client_min_messages = error; CREATE PUBLICATION everythi
 refuses('a change that would stop subscribers', q{publication "everything".*publish = 'insert',}, @init);
 $cluster->query(1, 'DROP PUBLICATION everything');
 
+$cluster->query(1, 'CREATE ROLE paxoskv_dba; CREATE SCHEMA paxoskv');
+refuses('a schema that the extension needs', 'schema "paxoskv" already exists', @init);
+$cluster->query(1, 'DROP SCHEMA paxoskv');
+refuses("an ordinary role with the administrator's name", 'role "paxoskv_dba" already exists', @init);
+$cluster->query(1, 'DROP ROLE paxoskv_dba');
+
 append_to_file("$data/pg_hba.conf", "host all all ::/0 reject\nhost all banned \\\n  localhost reject\n");
 append_to_file("$data/postgresql.conf", "archive_mode = on\narchive_command = 'true'\n");
 $cluster->node(1)->restart;

@@ -81,6 +81,7 @@ ok(shell($last, $restore), 'its restore');
 check_restored($last, 'from pg_dump');
 
 # The same dump bootstraps a new cluster with the keys, and leaves room for the tables' script.
+$manual = slurp_file("$ENV{TESTDIR}/docs/operating/dumps.md");
 my ($pg_dump) = $manual =~ /^    (pg_dump .+)$/m;
 my ($pg_restore) = $manual =~ /^    (pg_restore .*-d postgres .+)$/m;
 $old->put(1, 'key', 'value');

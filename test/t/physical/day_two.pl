@@ -66,12 +66,16 @@ subtest 'adopting a server' => sub {
 	is(on(2, 'SHOW timezone'), 'Asia/Tokyo', 'it has the settings');
 	like(join('', run_command([ 'psql', 'postgresql://banned:apple@127.0.0.1:' . $cluster->node(2)->port . '/shop', '-c', '' ])),
 		qr/rejects connection/, '... and the restrictions');
+	# Ordinary roles can do both, and neither may keep a server from joining.
+	on(1, "CREATE DATABASE mule TEMPLATE template0 ENCODING MULE_INTERNAL LOCALE 'C'");
+	on(1, "SELECT paxos_put(cluster_id || '/x', '', partition => 'paxosctl_joins') FROM paxos_status()");
 	$cluster->stop(2);
 	is(application('INSERT INTO fruit VALUES (2) RETURNING n', 1), 2, 'the application does not depend on the second node');
 	$cluster->node(2)->start;
 	comes_true(1, "SELECT state = 'streaming' AND replay_lsn IS NOT NULL FROM pg_stat_replication");
 	like($cluster->set_up(3, 'join', '-y'), qr{^0 .*postgresql://USER.*The cluster is healthy}s, 'the third node completes the cluster');
 	like($cluster->set_up(3, 'join', '-y'), qr/^0 .*already joined.*healthy/s, '... and the command can be repeated');
+	on(1, 'DROP DATABASE mule');
 	on(1, "SELECT paxos_put('before', 'backup'); SELECT paxos_lease_put(paxos_lease('1 h'), 'leased', 'x')");
 	run_pgbackrest(1, 'backup', '--start-fast');
 };

@@ -63,7 +63,10 @@ for my $mode (qw(Primary Physical))
 	like(join(' ', @{ $owner->ask('VACUUM FULL paxoskv.kv')->{rows} }), qr/WARNING: .*skipping "kv"/, 'a table that was named is skipped with a warning');
 	is($owner->ask($_->[0])->{state}, $_->[1], "$_->[0] fails")
 	  for [ 'REINDEX (TABLESPACE pg_default) DATABASE postgres', '42501' ], [ 'REINDEX DATABASE template1', '0A000' ],
-	  [ 'DO $$BEGIN REINDEX DATABASE postgres; END$$', '25001' ];
+	  [ 'DO $$BEGIN REINDEX DATABASE postgres; END$$', '25001' ], [ 'ALTER SCHEMA public RENAME TO mine', '42501' ];
+	$cluster->query(1, 'REVOKE paxoskv_reader FROM app');
+	ok(PostgreSQL::Test::Utils::run_log([ 'vacuumdb', '--quiet', $_, $cluster->node(1)->connstr('postgres') . ' user=app' ]), "vacuumdb $_ works")
+	  for '--analyze', '--full';
 	if ($mode eq 'Primary')
 	{
 		$cluster->query(1, "SELECT paxos_define('CREATE TABLE t (id int PRIMARY KEY)'); GRANT pg_read_all_data TO app");

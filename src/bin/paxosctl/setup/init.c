@@ -84,7 +84,12 @@ static void plan_database(struct setup *setup, const char *database)
 		setup_fail("database \"%s\" has the encoding %s, but paxoskv needs UTF8\nHINT:  Name a new database "
 				   "with --dbname, and restore any data into that.",
 				   database, encoding);
-	else if (setup->local.version[0] == '\0')
+	else if (setup->local.version[0] != '\0')
+		return;
+	else if (sql_is_true(&setup->local, "SELECT to_regnamespace('paxoskv') IS NOT NULL"))
+		setup_fail("schema \"paxoskv\" already exists in database \"%s\"\nHINT:  Drop or rename it.",
+				   database);
+	else
 		check_other_readers(setup);
 }
 

@@ -13,9 +13,11 @@
 #define CONTACT_MS 30000
 /* A reservation's key is the cluster's ID and the node ID, since shards have their keys in common.  Its value is the address. */
 #define CLUSTER_ID "(SELECT cluster_id || '/' FROM @paxos_status())"
+/* Any writer of keys can add others. */
+#define IS_RESERVATION "key ~ '^[^/]*/[1-9]\\d{0,8}$'"
 #define RESERVED                                                                                             \
 	"(SELECT split_part(key, '/', 2)::int AS id, value AS address FROM @paxos_prefix(" CLUSTER_ID            \
-	", NULL::bigint, " RESERVATIONS ", NULL::text)) AS reserved"
+	", NULL::bigint, " RESERVATIONS ", NULL::text) WHERE " IS_RESERVATION " OFFSET 0) AS reserved"
 
 #define LOCALE_OPTIONS                                                                                       \
 	"SELECT format('ENCODING %L LC_COLLATE %L LC_CTYPE %L LOCALE_PROVIDER ', "                               \

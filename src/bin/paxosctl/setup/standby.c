@@ -83,6 +83,8 @@ static void check_extensions(struct setup *setup)
 
 	setup->watcher = connection_duplicate(&setup->member, "");
 	setup->watcher.accepts_plain_server = true;
+	/* Not every encoding can be converted to UTF8. */
+	connection_set(&setup->watcher, "client_encoding", "SQL_ASCII");
 	for (int i = 0; i < PQntuples(rows); i++)
 	{
 		connection_set(&setup->watcher, "dbname", PQgetvalue(rows, i, 0));
