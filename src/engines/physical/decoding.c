@@ -26,6 +26,15 @@
 
 /* ---------------------------------------------------------------- the catalogs' horizon (U31) */
 
+/* Such a standby may go on relying on what it has told, although it has lost its other connection. */
+static bool has_sender(uint32 node_id)
+{
+	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+		if (physical_board->senders.senders[i].node_id == node_id)
+			return true;
+	return false;
+}
+
 /* Returns the oldest that the other nodes have told, or only that one if "node_id" is not 0. */
 static TransactionId told_catalog_xmin(uint32 node_id)
 {
@@ -34,7 +43,7 @@ static TransactionId told_catalog_xmin(uint32 node_id)
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	for (const NodeState *node = board->nodes; node < board->nodes + board->n_nodes; node++)
-		if (node->connected &&
+		if ((node->connected || has_sender(node->node_id)) &&
 			(node_id != 0 ? node->node_id == node_id : node->node_id != (uint32) paxoskv_node_id))
 			oldest = TransactionIdOlder(oldest, node->details.catalog_xmin);
 	LWLockRelease(paxos_shared->status_lock);

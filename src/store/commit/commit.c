@@ -171,14 +171,13 @@ static bool take_and_check(WriteSet *change, CommitAddition add_writes)
 	/* Nothing below records the ID, so paxos_outcome() would call these writes "not applied". */
 	if (paxoskv_transaction_id[0] != '\0' && change->n_operations > 0 && change->n_rows == 0 &&
 		(paxoskv_physical || pg_atomic_read_u64(&primary_board->term) != 0))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 paxoskv_physical
-					 ? errmsg("cannot use paxoskv.transaction_id for deferred key writes in physical mode")
-					 : errmsg("cannot use paxoskv.transaction_id for deferred key writes together with local "
-							  "changes"),
-				 errdetail("This transaction was rolled back."),
-				 errhint("Write the keys with paxos_txn(), which takes a request ID.")));
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot use paxoskv.transaction_id for deferred key writes %s",
+							   paxoskv_physical            ? "in physical mode"
+							   : IsolationIsSerializable() ? "alone in a serializable transaction"
+														   : "together with local changes"),
+						errdetail("This transaction was rolled back."),
+						errhint("Write the keys with paxos_txn(), which takes a request ID.")));
 	if (change->n_rows == 0 && rows_held() == ROWS_NONE && needs_two_phases())
 	{
 		two_phase_check();

@@ -128,6 +128,8 @@ subtest 'transaction IDs' => sub {
 	is($cluster->try($secondary, "$begin 'elsewhere'; SELECT paxos_put('only', ''); COMMIT")->{state}, '25006', 'a secondary cannot record it');
 	is($cluster->try($primary, "$begin 'local'; SELECT pg_current_xact_id(), paxos_put('only', ''); COMMIT")->{state},
 		'0A000', '... nor can the primary, if it may have changed local tables');
+	is($cluster->try($primary, "$begin 'skew'; SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; TABLE journal; SELECT paxos_put('only', ''); COMMIT")->{state},
+		'0A000', '... or if its reads have to be checked');
 	is($cluster->get($secondary, 'only'), 'changed', '... so these write nothing');
 };
 

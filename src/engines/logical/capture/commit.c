@@ -89,14 +89,17 @@ static struct
 
 static uint64 last_slot = 0;
 
-/* Only a command with steps records a transaction's ID correctly: any other is remembered even if it loses a conflict. */
+/*
+ * Only a command with steps records a transaction's ID correctly: any other is remembered even if it loses a conflict.  This path does not
+ * check the reads of a transaction without an XID, so a serializable one is left to commit_run(), which refuses the ID.
+ */
 static bool has_only_keys_and_id(void)
 {
 	uint32 n_keys;
 
 	(void) deferred_writes_operations(&n_keys);
 	return n_keys > 0 && paxoskv_transaction_id[0] != '\0' && pg_atomic_read_u64(&primary_board->term) != 0 &&
-		   !TransactionIdIsValid(GetTopTransactionIdIfAny());
+		   !TransactionIdIsValid(GetTopTransactionIdIfAny()) && !IsolationIsSerializable();
 }
 
 bool primary_commit_is_needed(void)
