@@ -30,11 +30,15 @@
 - name: Form a cluster of one that is about to grow
   ansible.builtin.command:
     argv:
-      [runuser, -u, postgres, --, psql, --cluster, "{{ paxoskv_version }}/{{ paxoskv_postgresql_cluster }}", -XqAtw, -c,
-       "SELECT paxos_delete('none', 'paxosctl_joins') FROM paxos_status() WHERE role = 'unformed'"]
+      [runuser, -u, postgres, --, psql, --cluster, "{{ paxoskv_version }}/{{ paxoskv_postgresql_cluster }}", -XqAtw]
+    stdin: |
+      SELECT extnamespace::regnamespace AS schema FROM pg_extension WHERE extname = 'paxoskv' \gset
+      SELECT :schema.paxos_delete('none'::text, 'paxosctl_joins'::text) FROM :schema.paxos_status() WHERE role = 'unformed'
     chdir: /
   environment:
     PGDATABASE: "{{ paxoskv_database }}"
+    # As in files/node, the session must run no code of the database's owner.
+    PGOPTIONS: -c search_path=pg_catalog,pg_temp -c role=none
   loop: "{{ paxoskv_configured | map(attribute='item') | list }}"
   delegate_to: "{{ item }}"
   run_once: true
