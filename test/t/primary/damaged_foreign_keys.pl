@@ -23,20 +23,25 @@ my $insert = $cluster->try_as_app('INSERT INTO orders VALUES (1, 404)');
 plan skip_all => 'this PostgreSQL keeps the foreign key intact' if $insert->{state} eq '23503';
 ok($insert->{ok}, 'the damaged key accepts any row');
 
-$cluster->resync(2, 'orders');
+# Only a secondary that loads a dump of the replayed schema repairs the key.
+$cluster->is_same_everywhere('before the snapshot');
+my ($damaged, $repaired) = ($cluster->primary, $cluster->secondaries);
+$cluster->resync($repaired, 'orders');
 $cluster->is_same_everywhere('after a snapshot with a row that violates the key');
 
 $cluster->as_app('DELETE FROM orders');
-for my $primary (1, 2)
+my $rows = 0;
+for my $primary ($damaged, $repaired)
 {
+	$rows++;
 	$cluster->wait_for("a transfer to node $primary", sub { $cluster->try($primary, "SELECT paxos_transfer_primary($primary)")->{ok} });
 	$cluster->expect([ $cluster->secondaries ], 'difference snapshot');
 	$cluster->as_app("$reattach; INSERT INTO customers VALUES ($primary)");
 	for my $id ($cluster->secondaries)
 	{
-		$cluster->wait_for("node $id to recover", sub { $cluster->try($id, 'SELECT count(*) FROM customers')->{out} eq $primary });
+		$cluster->wait_for("node $id to recover", sub { $cluster->try($id, 'SELECT count(*) FROM customers')->{out} eq $rows });
 	}
-	ok($cluster->node(3 - $primary)->log_contains('could not replay'), "another DETACH PARTITION on node $primary acts differently on a secondary");
+	ok($cluster->node($primary == $damaged ? $repaired : $damaged)->log_contains('could not replay'), "another DETACH PARTITION on node $primary acts differently on a secondary");
 	$cluster->is_same_everywhere('once that has loaded a snapshot');
 }
 
