@@ -47,6 +47,8 @@
 #include "store/shared/clock.h"
 
 #define MEMBERS_POLL_US 20000
+/* A node that has only just reconnected still counts as an old one. */
+#define REPORT_WAIT_MS 3000
 
 /* ---------------------------------------------------------------- what can be replicated */
 
@@ -61,12 +63,13 @@ static void require_superuser(const char *function)
 static void check_members(void)
 {
 	uint64 deadline = request_deadline();
+	uint64 reported_ms = clock_ms() + REPORT_WAIT_MS;
 	enum table_support support;
 	uint32 node_id;
 
 	client_look_at_members(palloc(sizeof(MembersView)));
-	while ((support = table_support_of_cluster(&node_id)) == TABLES_UNKNOWN &&
-		   request_time_left(deadline) > 0)
+	while ((support = table_support_of_cluster(&node_id)) < TABLES_FORMAT_2 &&
+		   request_time_left(support == TABLES_UNKNOWN ? deadline : Min(deadline, reported_ms)) > 0)
 	{
 		CHECK_FOR_INTERRUPTS();
 		pg_usleep(MEMBERS_POLL_US);
