@@ -26,7 +26,7 @@
 
 /* ---------------------------------------------------------------- the catalogs' horizon (U31) */
 
-/* Such a standby may go on relying on what it has told, although it has lost its other connection. */
+/* A standby that is still streaming relies on its reported horizon even if its consensus connection is down. */
 static bool has_sender(uint32 node_id)
 {
 	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
@@ -35,7 +35,7 @@ static bool has_sender(uint32 node_id)
 	return false;
 }
 
-/* Returns the oldest that the other nodes have told, or only that one if "node_id" is not 0. */
+/* Returns the catalog_xmin that node "node_id" has reported, or the oldest of all other nodes if that is 0. */
 static TransactionId told_catalog_xmin(uint32 node_id)
 {
 	const StateBoard *board = &paxos_shared->state;

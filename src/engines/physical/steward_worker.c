@@ -484,7 +484,10 @@ static void help_past_fork(StewardWorker *worker)
 		restart(SIGINT, "because its replay waits for the rest of a record that has been overwritten");
 }
 
-/* Whether a transfer has just ended this node's lease.  A shutdown has to write its checkpoint, and without a quorum it could last forever. */
+/*
+ * Whether the WAL is to be sealed, because a transfer has ended this node's lease.  The seal ends at a shutdown, which has to write a
+ * checkpoint, and after a timeout, because a transfer cannot finish without a quorum.
+ */
 static bool has_released_term(const StewardWorker *worker)
 {
 	return worker->steward.transfer_slot != 0 && worker->steward.state != STEWARD_DRAINING &&

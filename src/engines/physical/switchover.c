@@ -164,7 +164,7 @@ static bool submit(struct control **control, uint64 term, uint32 successor)
 	return true;
 }
 
-/* U1: until then, the control state may be that of a term that has long ended. */
+/* U1: after a restart, the control state can be stale until it includes a report that this server has made since. */
 static bool sees_own_report(const struct control *control)
 {
 	int place = control_place(control, (uint32) paxoskv_node_id);

@@ -16,7 +16,7 @@ static void plan_roles(struct setup *setup, const struct node_spec *node)
 	/* A standby gets its roles with the copy. */
 	if (node->is_physical && node->members != NULL)
 		return;
-	/* Whoever has created it may have granted it to others. */
+	/* The creator of an existing role may have granted it to other roles, which could then become superusers. */
 	if (sql_is_true(&setup->local, "SELECT NOT rolsuper FROM pg_roles WHERE rolname = '" DBA_ROLE "'"))
 		setup_fail("role \"" DBA_ROLE "\" already exists, and is not a superuser\nHINT:  Drop or rename it.");
 	if (is_new || !has_admin)

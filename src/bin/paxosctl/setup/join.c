@@ -13,7 +13,7 @@
 #define CONTACT_MS 30000
 /* A reservation's key is the cluster's ID and the node ID, since shards have their keys in common.  Its value is the address. */
 #define CLUSTER_ID "(SELECT cluster_id || '/' FROM @paxos_status())"
-/* Any writer of keys can add others. */
+/* Any role that can write keys can put malformed ones into this partition, so those are ignored. */
 #define IS_RESERVATION "key ~ '^[^/]*/[1-9]\\d{0,8}$'"
 #define RESERVED                                                                                             \
 	"(SELECT split_part(key, '/', 2)::int AS id, value AS address FROM @paxos_prefix(" CLUSTER_ID            \

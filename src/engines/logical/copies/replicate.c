@@ -47,7 +47,7 @@
 #include "store/shared/clock.h"
 
 #define MEMBERS_POLL_US 20000
-/* A node that has only just reconnected still counts as an old one. */
+/* A node that has just reconnected appears to have an old extension until its first report arrives. */
 #define REPORT_WAIT_MS 3000
 
 /* ---------------------------------------------------------------- what can be replicated */

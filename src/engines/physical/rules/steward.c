@@ -714,7 +714,7 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 	memcpy(command->report.address, facts->address, strnlen(facts->address, PAXOS_ADDRESS_MAX));
 	describe(&t, command);
 	command->kind = choose(&t, lease, command);
-	/* U19: any other node's last checkpoint may be after the fork, and its rewind needs the WAL from the one before. */
+	/* U19: a node that has neither won nor joined the term may have a checkpoint after the fork, and needs the WAL from an earlier one. */
 	if (command->kind == CONTROL_CLAIM || steward_has_joined_term(steward, facts))
 		command->report.keep_lsn = facts->keep_lsn;
 	if (command->kind == CONTROL_REPORT)
