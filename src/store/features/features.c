@@ -58,7 +58,8 @@ void require_updated_extensions(const char *feature)
 {
 	uint32 node_id;
 
-	if (policy_has_row(POLICIES_KEY))
+	/* Standbys have the primary's catalogs, and no apply worker that could report them. */
+	if (paxoskv_physical || policy_has_row(POLICIES_KEY))
 		return;
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	if (policy_has_row(POLICIES_KEY))
