@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use PaxosKV::Repository;
 use PaxosKV::Setup;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -24,28 +25,14 @@ sub application
 	return join '', run_command([ 'psql', '-XAtq', "postgresql://app:apple\@$hosts/shop", '-c', $sql ]);
 }
 
-append_to_file("$files/pgbackrest.conf", "[global]\nrepo1-path=$files/repo\nlock-path=$files/lock\ncompress-type=lz4\nlog-level-file=off\n");
-my $pgbackrest = "pgbackrest --config=$files/pgbackrest.conf --stanza=main";
+my $repository = PaxosKV::Repository->new;
 
-sub run_pgbackrest
-{
-	my ($id, $command, @options) = @_;
-	my $node = $cluster->node($id);
-	push @options, '--pg1-port=' . $node->port, '--pg1-socket-path=' . $node->host if $command !~ /^(restore|archive-push)/;
-	return system_or_bail('sh', '-c', "$pgbackrest --pg1-path=" . $node->data_dir . " @options $command");
-}
-
-sub archive_all
-{
-	my ($id) = @_;
-	my $segment = on($id, "SELECT pg_walfile_name(pg_create_restore_point('end')); SELECT FROM pg_switch_wal()") =~ s/\s+//gr;
-	return comes_true($id, "SELECT last_archived_wal >= '$segment' FROM pg_stat_archiver");
-}
-
+sub run_pgbackrest { my ($id, @arguments) = @_; return $repository->run($cluster->node($id), @arguments); }
+sub archive_all { my ($id) = @_; return $repository->archive_all($cluster->node($id)); }
+sub restore { my (@options) = @_; return $repository->restore($cluster->node(1), @options); }
 sub primary { return $cluster->wait_for('a primary', sub { application("SHOW paxoskv.node_id", @_) =~ /^(\d)$/ ? $1 : 0 }); }
 
-# The nodes share a machine, so each takes its data directory from the archiver's working directory.
-my $push = qq{$pgbackrest --pg1-path="\$PWD" archive-push %p};
+my $push = $repository->archive_command;
 $cluster->node(1)->append_conf('postgresql.conf',
 	"timezone = 'Asia/Tokyo'\nlisten_addresses = '127.0.0.1'\narchive_mode = on\narchive_command = 'test ! -e $files/outage && $push'");
 $cluster->node(1)->append_conf('pg_hba.conf', "host shop banned all reject\nhost shop all 127.0.0.1/32 scram-sha-256");
@@ -123,20 +110,11 @@ subtest 'failovers' => sub {
 	application('INSERT INTO fruit VALUES (6)');
 	$revision = on($primary, "SELECT paxos_put('last', 'key')");
 	archive_all($primary);
-	is(join(' ', glob "$files/repo/archive/main/*/*/*.partial*"), '', 'the archive is complete, and has no partial segments');
+	is(join(' ', glob $repository->path . '/archive/main/*/*/*.partial*'), '', 'the archive is complete, and has no partial segments');
 };
 
 my $rows = "SELECT string_agg(n::text, '' ORDER BY n) FROM fruit";
 my $keys = "SELECT string_agg(key, ' ' ORDER BY key) FROM paxoskv.kv WHERE partition = 'default'";
-
-sub restore
-{
-	my (@options) = @_;
-	$cluster->node(1)->stop('immediate');
-	run_pgbackrest(1, 'restore', '--delta', @options);
-	$cluster->node(1)->append_conf('postgresql.conf', 'port = ' . $cluster->node(1)->port);
-	return $cluster->node(1)->start;
-}
 
 subtest 'restoring' => sub {
 	restore();

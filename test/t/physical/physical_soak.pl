@@ -1,0 +1,120 @@
+# Expiring keys, a history, locks and an application with migrations, on a cluster that "paxosctl init --physical" and "join" have made, with
+# default settings.  Meanwhile nodes fail, one is replaced, and pgBackRest archives the WAL.  A restore of the first backup must equal the cluster.
+#
+# PAXOSKV_TEST_SECONDS sets the duration.  A former primary restarts, which would hide a leak of memory.  So the primary changes only in the first
+# half of the run, and in the second half, only one standby fails.
+
+use strict;
+use warnings;
+
+use List::Util qw(max sum0);
+use PaxosKV::Physical;
+use PaxosKV::Repository;
+use PaxosKV::Setup;
+use PaxosKV::Soak qw(private_kb succeed);
+use PaxosKV::Workload;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $seconds = $ENV{PAXOSKV_TEST_SECONDS} or plan skip_all => 'set PAXOSKV_TEST_SECONDS';
+
+@PhysicalSetup::ISA = qw(PaxosKV::Physical PaxosKV::Setup);
+my $cluster = bless PaxosKV::Setup->new(physical => 1), 'PhysicalSetup';
+my $repository = PaxosKV::Repository->new;
+my $workload = PaxosKV::Workload->new($cluster,
+	key => sub { "SELECT paxos_increment('counters/$_[0]') WHERE paxos_put('expiring/' || gen_random_uuid(), 'x', ttl => '5 s') > 0" });
+my $soak = PaxosKV::Soak->new($cluster, $workload);
+
+# ---------------------------------------------------------------- measures
+
+sub kb_of { my ($directory) = @_; return sum0(map { (run_command([ 'du', '-sk', $cluster->node($_)->data_dir . "/$directory" ]))[0] =~ /^(\d+)/ } 1 .. 3); }
+
+sub measure_disks
+{
+	return ((map { ("kB in $_" => kb_of($_)) } qw(base pg_wal paxoskv)),
+		'keys' => $cluster->query($cluster->primary, "SELECT count(*) FROM paxos_prefix('')"),
+		'versions in the history' => $cluster->query($cluster->primary, "SELECT count(*) FROM paxos_history(prefix => 'counters/')"));
+}
+
+sub measure_sessions
+{
+	my @pids = map { split /\n/, $cluster->query($_, "SELECT pid FROM pg_stat_activity WHERE usename = 'app'") } @_;
+	return ('private kB of the largest session' => max(0, map { private_kb($_) } @pids));
+}
+
+# Only the primary has the exact position of a sequence, because the WAL reserves values in advance.
+sub contents
+{
+	my ($id) = @_;
+	my ($dump, $errors) = run_command([ 'pg_dump', '--schema=public', $cluster->node($id)->connstr('postgres') ]);
+	die "pg_dump failed on node $id: $errors" if $errors ne '';
+	return $dump =~ s/^(\\(un)?restrict |SELECT pg_catalog\.setval\().*//mgr;
+}
+
+sub keys_and_history
+{
+	return $cluster->query($cluster->primary,
+		"SELECT key, value FROM paxos_prefix(''); SELECT key, revision, kind, value FROM paxos_history(prefix => 'counters/')");
+}
+
+# ---------------------------------------------------------------- the run
+
+$cluster->plain_server(1, "listen_addresses = '127.0.0.1'", 'archive_mode = on', "archive_timeout = '1min'",
+	"archive_command = '" . $repository->archive_command . "'");
+$repository->run($cluster->node(1), 'stanza-create');
+succeed($cluster->set_up(1, 'init', '--physical', '--yes'));
+for my $id (2, 3)
+{
+	$cluster->plain_server($id);
+	succeed($cluster->set_up($id, 'join', '--yes'));
+}
+$cluster->query(1, "CREATE ROLE app LOGIN; GRANT ALL ON SCHEMA public TO app; SELECT paxos_keep_history('counters/', '1 min')");
+$repository->run($cluster->node(1), 'backup', '--start-fast');
+$soak->fill_log($seconds / 2);
+$workload->start;
+
+# pg_wal grows and shrinks by whole segments, on each of three nodes.
+my %steps = ('kB in pg_wal' => 3 * 2 * 16384);
+
+sub faults_of
+{
+	my ($victim) = @_;
+	return (
+		kill => sub { $soak->while_away($victim->(), 'kill', 'start') },
+		restart => sub { $soak->while_away($victim->(), 'stop', 'start') },
+		pause => sub { $soak->while_away($victim->(), 'pause', 'resume') },
+		migration => sub { $workload->migrate });
+}
+
+diag 'the primary changes';
+$soak->run($seconds / 2,
+	events => { faults_of(sub { 1 + int rand 3 }), switchover => sub { $soak->switch_over } },
+	midway => sub { $soak->replace_node_3 }, measure => \&measure_disks, steps => \%steps);
+
+my $primary = $cluster->settle;
+my ($victim, $bystander) = $cluster->standbys;
+diag "node $primary stays the primary";
+$soak->run($seconds / 2,
+	events => { faults_of(sub { $victim }) },
+	measure => sub {
+		return (measure_disks(), measure_sessions($primary, $bystander), (map { $soak->measure_workers($_) } $primary, $bystander),
+			term => $cluster->status($primary, 'term'));
+	},
+	steps => { %steps, term => 0 });
+$workload->stop_and_check;
+
+$cluster->query($cluster->primary, "SELECT paxos_keep_history('counters/', '1 day')");
+$cluster->comes_to_show($cluster->primary, "SELECT string_agg(key, ' ' ORDER BY key) FROM paxos_prefix('')", 'counters/key1 counters/key2',
+	'all keys with a TTL have expired');
+$primary = $cluster->settle;
+my ($tables, $keys) = (contents($primary), keys_and_history());
+is(PaxosKV::Primary::first_difference(contents($_), $tables), '', "node $_ equals the primary") for $cluster->standbys;
+
+$repository->archive_all($cluster->node($primary));
+$cluster->kill($_) for 1 .. 3;
+$repository->restore($cluster->node(1));
+succeed($cluster->set_up(1, 'init', '--physical', '--yes'));
+is(PaxosKV::Primary::first_difference(contents(1) . keys_and_history(), $tables . $keys), '', 'a restore of the archive equals the cluster');
+command_ok([ 'pg_amcheck', '--install-missing', '--heapallindexed', $cluster->node(1)->connstr('postgres') ], '... and is not corrupt');
+
+done_testing();
