@@ -164,12 +164,10 @@ static bool submit(struct control **control, uint64 term, uint32 successor)
 	return true;
 }
 
-/* U1: after a restart, the control state can be stale until it includes a report that this server has made since. */
-static bool sees_own_report(const struct control *control)
+static bool is_stale(const struct control *control)
 {
-	int place = control_place(control, (uint32) paxoskv_node_id);
-
-	return place >= 0 && control->nodes[place].report.life == physical_board->life;
+	return !control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id),
+								  physical_board->life);
 }
 
 /* A node that has only just joined the term needs a moment to report that it is ready. */
@@ -184,7 +182,7 @@ static struct control *check_transfer(uint32 node_id)
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
 	do
-		obstacle = !sees_own_report(control)  ? "This node has not caught up with the log."
+		obstacle = is_stale(control)          ? "This node has not caught up with the log."
 				   : !control->is_established ? "The cluster has no primary at the moment."
 				   : control->transfer.successor != 0 && control->transfer.successor != node_id
 					   ? "A transfer to another node is under way."

@@ -59,6 +59,11 @@ bool control_voters_are_changing(const struct control *control)
 		   control->voters.size != control->next_voters.size;
 }
 
+bool control_has_report_of(const struct control *control, int place, uint64_t life)
+{
+	return place >= 0 && control->nodes[place].report.life == life;
+}
+
 bool control_has_flag(const struct control *control, int place, enum report_flag flag)
 {
 	const struct control_report *report = &control->nodes[place].report;

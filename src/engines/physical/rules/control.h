@@ -187,6 +187,8 @@ void control_reconfigure(struct control *control, const struct paxos_config *con
 int control_place(const struct control *control, uint32_t node_id);
 /* Whether that node's claim would succeed now. */
 bool control_can_win(const struct control *control, int place);
+/* U1: whatever an earlier life of a node has seen or promised precedes this life's first report in the log.  The place may be -1. */
+bool control_has_report_of(const struct control *control, int place, uint64_t life);
 /* Whether the node's last report is of this term, and has that flag. */
 bool control_has_flag(const struct control *control, int place, enum report_flag flag);
 bool voters_have_majority(struct voter_set set, uint32_t places);

@@ -105,10 +105,9 @@ static bool is_promoted(const struct turn *t)
 	return !t->facts->is_in_recovery;
 }
 
-/* U1: whatever an earlier life has seen or promised precedes this life's first report in the log. */
 static bool sees_own_report(const struct turn *t)
 {
-	return t->place >= 0 && t->control->nodes[t->place].report.life == t->facts->life;
+	return control_has_report_of(t->control, t->place, t->facts->life);
 }
 
 static bool is_parked(const struct turn *t)
