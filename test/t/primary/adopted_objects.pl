@@ -32,6 +32,8 @@ $adoption->ask($_) for 'BEGIN', "SELECT paxos_replicate('{public, audit}'::name[
 $cluster->comes_to_show(1, "SELECT count(*) FROM pg_roles WHERE rolname ~ '^paxoskv_relay'", 1, 'a slow adoption does not hold up the relay role');
 is($adoption->ask('COMMIT')->{state}, '00000', '... and commits');
 $cluster->wait_for('the copy', sub { $cluster->answer(2, 'TABLE h')->{ok} });
+# A node that has only just loaded a snapshot may not be able to answer yet, so that its verdict is NULL.
+is($cluster->agreeing(1), 2, 'the copy is right');
 is($cluster->disagreements, '', 'adoption raises no alarm');
 
 is($cluster->try_as_app($_)->{err} =~ s/.*NOTICE.*\n?//gr, '', $_) for split /\n/, <<'SQL';
