@@ -9,15 +9,19 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "access/htup_details.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xloginsert.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_control.h"
 #include "miscadmin.h"
+#include "pgstat.h"
 #include "replication/logicalworker.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
+#include "utils/syscache.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
@@ -210,12 +214,32 @@ bool physical_needs_quorum(XactEvent event)
 	return has_written(event) && !physical_commits_locally() && !RecoveryInProgress();
 }
 
+/* A session that went on after a change of primary would silently miss the unlogged rows that it has written. */
+static void pin_if_unlogged(void)
+{
+	ListCell *cell;
+
+	foreach (cell, session_written_tables())
+	{
+		/* The transaction may have dropped the table. */
+		HeapTuple row = SearchSysCache1(RELOID, ((PgStat_TableStatus *) lfirst(cell))->compat_table_id);
+
+		if (!HeapTupleIsValid(row))
+			continue;
+		if (((Form_pg_class) GETSTRUCT(row))->relpersistence == RELPERSISTENCE_UNLOGGED)
+			session_note_local_rows();
+		ReleaseSysCache(row);
+	}
+}
+
 /* This catches every way of writing, whether or not a statement has announced it. */
 void physical_check_commit(XactEvent event)
 {
 	if (!physical_needs_quorum(event))
 		return;
 	(void) term_begin_write("commit");
+	if (session_status.ticket != 0)
+		pin_if_unlogged();
 	/* Such a worker would later finish the transaction without passing any hook, and so without the shield. */
 	if (event == XACT_EVENT_PRE_PREPARE && IsLogicalWorker())
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

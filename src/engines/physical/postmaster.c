@@ -301,7 +301,9 @@ static void override_settings(void)
 		{"hot_standby", "on"},
 		{"fsync", "on"},
 		{"full_page_writes", "on"},
-		{"wal_log_hints", "on"}};
+		{"wal_log_hints", "on"},
+		/* The counts show which tables a transaction has written to. */
+		{"track_counts", "on"}};
 
 	/* Assigning to one target is an error while another is set. */
 	for (size_t i = 0; i < lengthof(targets); i++)

@@ -24,7 +24,6 @@
 #include "engines/physical/postmaster.h"
 #include "engines/physical/statements.h"
 #include "serving/session/effects.h"
-#include "serving/session/session.h"
 #include "serving/term/term.h"
 #include "store/api/extension.h"
 #include "store/client/command.h"
@@ -127,14 +126,6 @@ static void begin_write(void)
 
 /* ---------------------------------------------------------------- statements */
 
-/* A session that went on after a change of primary would silently miss the unlogged rows that it has written. */
-static void note_target(Oid relation)
-{
-	session_mark_target(relation);
-	if (OidIsValid(relation) && get_rel_persistence(relation) == RELPERSISTENCE_UNLOGGED)
-		session_note_local_rows();
-}
-
 void physical_executor_start(QueryDesc *query, int flags, RunStatement next, void *argument)
 {
 	const PlannedStmt *plan = query->plannedstmt;
@@ -146,7 +137,7 @@ void physical_executor_start(QueryDesc *query, int flags, RunStatement next, voi
 		if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && (plan->resultRelations != NIL || plan->rowMarks != NIL))
 			begin_write();
 		foreach (cell, (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 ? plan->resultRelations : NIL)
-			note_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
+			session_mark_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
 	}
 	next(argument);
 }
@@ -176,10 +167,7 @@ void physical_run_utility(Utility *utility, RunStatement next, void *argument)
 		if (changes_data(statement))
 			begin_write();
 		if (copy != NULL && copy->is_from)
-			note_target(RangeVarGetRelid(copy->relation, NoLock, true));
-		if (IsA(statement, CreateTableAsStmt) &&
-			((CreateTableAsStmt *) statement)->into->rel->relpersistence == RELPERSISTENCE_UNLOGGED)
-			session_note_local_rows();
+			session_mark_target(RangeVarGetRelid(copy->relation, NoLock, true));
 	}
 	next(argument);
 }

@@ -21,6 +21,7 @@
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/pgstat_internal.h"
 #include "utils/syscache.h"
 
 #include "store/client/command.h"
@@ -296,4 +297,20 @@ void session_mark_utility(const Node *statement)
 	has_notified |= IsA(statement, NotifyStmt);
 	if (has_own_effect(statement))
 		session_mark();
+}
+
+/* ---------------------------------------------------------------- written tables */
+
+List *session_written_tables(void)
+{
+	List *tables = NIL;
+
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return NIL;
+	for (PgStat_SubXactStatus *level = pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel());
+		 level != NULL; level = level->prev)
+		for (PgStat_TableXactStatus *counts = level->first; counts != NULL; counts = counts->next)
+			if (counts->parent->trans == counts)
+				tables = lappend(tables, counts->parent);
+	return tables;
 }

@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "nodes/pg_list.h"
 
 #include "libs/command/conversation.h"
 
@@ -33,5 +34,8 @@ extern void session_mark_utility(const Node *statement);
 extern void session_mark_transaction(XactEvent event);
 /* At an idle point. */
 extern void session_retire_mark(void);
+
+/* Returns the PgStat_TableStatus of each table that the transaction has written to, in whatever way.  This needs track_counts. */
+extern List *session_written_tables(void);
 
 #endif /* PAXOSKV_PRIMARY_SESSION_EFFECTS_H */

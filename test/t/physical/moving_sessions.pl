@@ -13,7 +13,12 @@ my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);
 my @in_transaction = (before => ["BEGIN; $insert"]);
 my $marked = qr/^ended 08006: .*effect outside/;
-$cluster->change("CREATE TYPE mood AS ENUM ('good'); CREATE UNLOGGED TABLE staging (n int); GRANT ALL ON staging TO app");
+$cluster->change(q{
+	CREATE TYPE mood AS ENUM ('good');
+	CREATE TABLE parted (n int) PARTITION BY LIST (n);
+	CREATE UNLOGGED TABLE staging PARTITION OF parted FOR VALUES IN (1);
+	CREATE TABLE durable PARTITION OF parted DEFAULT;
+	GRANT ALL ON parted, staging TO app});
 
 my @cases = (
 	'a commit that has arrived' => { chosen => $insert, answer => 'INSERT 0 1', @lives, rows => 1 },
@@ -29,7 +34,9 @@ my @cases = (
 	'an open transaction' => { @in_transaction, after => [ $insert => '40001', ROLLBACK => 'ROLLBACK' ], rows => 0 },
 	'an idle session' => { before => ["SET a.b = 'c'; PREPARE p(mood) AS SELECT \$1"], after => [ "EXECUTE p('good'); SHOW a.b" => 'good, c' ] },
 	'a temporary table' => { before => ['CREATE TEMP TABLE own ()'], after => [ 'SELECT 1' => qr/^ended/ ] },
-	(map { ($_ => { before => [$_], after => [ 'SELECT 1' => qr/^ended/ ] }) } 'INSERT INTO staging VALUES (1)', 'CREATE UNLOGGED TABLE "own <#>" AS SELECT'),
+	(map { ($_ => { before => [$_], after => [ 'SELECT 1' => qr/^ended/ ] }) } 'INSERT INTO staging VALUES (1)', 'INSERT INTO parted VALUES (1)',
+		'CREATE UNLOGGED TABLE "own <#>" AS SELECT'),
+	'a logged partition' => { before => ['INSERT INTO parted VALUES (2)'], @lives },
 	map { ($_ => { stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } 'NOTIFY jobs', "SELECT paxos_put('<#>', '')");
 
 # One of the two nodes takes its sessions over.

@@ -19,6 +19,7 @@
 #include "store/catalog/store_tables.h"
 #include "engines/logical/capture/write_counts.h"
 #include "engines/logical/objects.h"
+#include "serving/session/effects.h"
 #include "serving/session/session.h"
 #include "engines/rows/table.h"
 #include "store/shared/settings.h"
@@ -165,21 +166,6 @@ void counts_subxact_event(SubXactEvent event)
 
 /* ---------------------------------------------------------------- what was written */
 
-/* Returns the PgStat_TableStatus of each table that the transaction has written to. */
-static List *written_tables(void)
-{
-	List *tables = NIL;
-
-	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()))
-		return NIL;
-	for (PgStat_SubXactStatus *level = pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel());
-		 level != NULL; level = level->prev)
-		for (PgStat_TableXactStatus *counts = level->first; counts != NULL; counts = counts->next)
-			if (counts->parent->trans == counts)
-				tables = lappend(tables, counts->parent);
-	return tables;
-}
-
 static Counts sum_levels(const PgStat_TableStatus *table)
 {
 	Counts sum = {0};
@@ -203,7 +189,7 @@ int64 counts_of_catalogs(void)
 	int64 n = 0;
 	ListCell *cell;
 
-	foreach (cell, written_tables())
+	foreach (cell, session_written_tables())
 		if (((PgStat_TableStatus *) lfirst(cell))->compat_table_id < FirstNormalObjectId)
 		{
 			Counts counts = sum_levels(lfirst(cell));
@@ -263,7 +249,7 @@ List *counts_find_missed(void)
 	List *missed = NIL;
 	ListCell *cell;
 
-	foreach (cell, written_tables())
+	foreach (cell, session_written_tables())
 	{
 		Oid table = ((PgStat_TableStatus *) lfirst(cell))->compat_table_id;
 
