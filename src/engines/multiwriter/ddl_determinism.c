@@ -37,7 +37,7 @@
 void ddl_refuse(const char *what, const char *why, const char *instead)
 {
 	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
-					errdetail("%s", why), errhint("%s", instead)));
+					errdetail("%s", why), errhint("%s" PHYSICAL_MODE_HINT, instead)));
 }
 
 /* ---------------------------------------------------------------- locales */

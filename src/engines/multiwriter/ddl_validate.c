@@ -383,11 +383,10 @@ Node *ddl_parse_supported(const char *sql)
 	if (!ddl_is_supported(statement) || !is_replicable_object_type(statement) ||
 		(IsA(statement, IndexStmt) && ((IndexStmt *) statement)->concurrent) ||
 		(IsA(statement, AlterEnumStmt) && ((AlterEnumStmt *) statement)->oldVal != NULL))
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("paxos_define() cannot run this statement"),
-			 errdetail(WHAT_CAN_BE_DEFINED),
-			 errhint("Modify rows with ordinary statements or paxos_execute(). Run GRANT on each node.")));
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("paxos_define() cannot run this statement"), errdetail(WHAT_CAN_BE_DEFINED),
+						errhint("Modify rows with ordinary statements or paxos_execute(). Run GRANT on each "
+								"node." PHYSICAL_MODE_HINT)));
 	check_collations(sql);
 	return statement;
 }

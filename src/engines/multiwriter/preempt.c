@@ -28,6 +28,7 @@
 #include "store/client/replies.h"
 #include "store/client/request.h"
 #include "engines/multiwriter/preempt.h"
+#include "engines/rows/table.h"
 #include "store/shared/shmem.h"
 
 /* ---------------------------------------------------------------- the apply worker */
@@ -273,7 +274,7 @@ void preempt_xact_event(XactEvent event)
 			 errmsg("cannot prepare a transaction that changed or locked rows of multi-writer tables"),
 			 errdetail("A prepared transaction cannot release its rows when replicated changes need them. "
 					   "Nothing was changed."),
-			 errhint("Use COMMIT.")));
+			 errhint("Use COMMIT." PHYSICAL_MODE_HINT)));
 	if (!active || (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE))
 		return;
 	disable_timeout(timer, false);

@@ -177,5 +177,5 @@ void protect_check_reindex(const ReindexStmt *reindex)
 			 errmsg("cannot use REINDEX CONCURRENTLY on multi-writer tables"),
 			 errdetail("If interrupted, it would leave behind an index that the other nodes do not have."),
 			 errhint("Use REINDEX without CONCURRENTLY, one node at a time; it blocks only that node. Other "
-					 "schemas can be reindexed concurrently by name.")));
+					 "schemas can be reindexed concurrently by name." PHYSICAL_MODE_HINT)));
 }

@@ -137,7 +137,8 @@ static void count_row(TupleTableSlot *old, TupleTableSlot *new)
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 						errmsg("transaction changes too many rows of multi-writer tables"),
 						errdetail("The limit is %d.", COMMAND_OPERATIONS_MAX - 1),
-						errhint("Split the change into several transactions, for example by key range.")));
+						errhint("Split the change into several transactions, for example by key "
+								"range." PHYSICAL_MODE_HINT)));
 	own->bytes += bytes_of_row(new, old);
 	client_check_command_bytes((uint64) own->bytes);
 }

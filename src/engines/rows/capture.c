@@ -24,6 +24,7 @@
 #include "pg_compat.h"
 #include "store/client/errors.h"
 #include "engines/rows/capture.h"
+#include "engines/rows/table.h"
 
 PG_FUNCTION_INFO_V1(paxoskv_capture);
 
@@ -119,7 +120,7 @@ static void refuse_to_commit(void)
 			 errmsg("cannot commit changes to multi-writer tables in this context"),
 			 errdetail("The rows were changed outside a transaction block by EXPLAIN ANALYZE, a function, a "
 					   "DO block, a procedure or a multi-statement query. Nothing was changed."),
-			 errhint("Enclose the statement in BEGIN and COMMIT.")));
+			 errhint("Enclose the statement in BEGIN and COMMIT." PHYSICAL_MODE_HINT)));
 }
 
 void notes_forget(RowNotes *list)

@@ -338,7 +338,7 @@ void replicated_check_size(const ReplicatedTable *table, int bytes)
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("replicated row is too large"),
 				 errdetail("A row of table \"%s\" would have %d bytes as text, but the limit is %u.",
 						   RelationGetRelationName(table->relation), bytes, (uint32) PAXOS_MAX_ENTRY_BYTES),
-				 errhint("Split large values across several rows.")));
+				 errhint("Split large values across several rows." PHYSICAL_MODE_HINT)));
 }
 
 /* ---------------------------------------------------------------- hashes */

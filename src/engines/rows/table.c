@@ -204,7 +204,7 @@ ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock)
 						RelationGetRelationName(table->relation)),
 				 errdetail("Nodes identify a row by its primary key."),
 				 errhint("Add a primary key, such as id bigserial PRIMARY KEY. To change a primary key, drop "
-						 "it and add the new one in a single ALTER TABLE.")));
+						 "it and add the new one in a single ALTER TABLE." PHYSICAL_MODE_HINT)));
 	index = index_open(table->primary_key, AccessShareLock);
 	replicated_use_key(table, index);
 	index_close(index, AccessShareLock);

@@ -39,6 +39,9 @@ extern Oid catalog_of_alias_type(Oid type);
 
 #define REPLICATED_SCHEMA "replicated"
 
+/* This ends the hint of an error that refuses what a plain server accepts. */
+#define PHYSICAL_MODE_HINT " Physical mode does not have this restriction."
+
 /* Returns the quoted, qualified name of a relation in that schema. */
 extern char *replicated_qualified_name(Oid relation);
 

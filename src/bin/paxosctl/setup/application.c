@@ -85,7 +85,9 @@ static void list_obstacles(const struct application *application)
 	for (int i = 0; i < PQntuples(rows); i++)
 		complain("%s", PQgetvalue(rows, i, 0));
 	if (PQntuples(rows) > 0)
-		setup_fail("found %d obstacle%s to replication", PQntuples(rows), PQntuples(rows) > 1 ? "s" : "");
+		setup_fail("found %d obstacle%s to replication\nHINT:  \"paxosctl init --physical\" replicates a "
+				   "whole server without these restrictions.",
+				   PQntuples(rows), PQntuples(rows) > 1 ? "s" : "");
 }
 
 static void check_role(struct application *application)

@@ -45,6 +45,7 @@
 #include "engines/logical/keeper/pacing.h"
 #include "serving/term/term.h"
 #include "engines/rows/capture.h"
+#include "engines/rows/table.h"
 #include "store/shared/clock.h"
 #include "store/shared/injection.h"
 #include "store/shared/metrics.h"
@@ -616,7 +617,7 @@ void primary_check_xact_event(XactEvent event)
 	if (event == XACT_EVENT_PRE_PREPARE)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot prepare a transaction that has changed or locked replicated objects"),
-						errhint("Use COMMIT instead.")));
+						errhint("Use COMMIT instead." PHYSICAL_MODE_HINT)));
 	(void) capture_notes(&n_optimistic_notes);
 	if (n_optimistic_notes > 0)
 		refuse_both_modes();

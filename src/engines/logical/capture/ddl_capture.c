@@ -63,6 +63,7 @@
 #include "engines/logical/keeper/blockers.h"
 #include "serving/term/term.h"
 #include "engines/rows/nested_names.h"
+#include "engines/rows/table.h"
 
 #define WHAT_IS_REFUSED "change replicated objects"
 
@@ -201,7 +202,7 @@ void ddl_check_dependencies(Oid catalog, Oid object)
 							errdetail("It depends on %s, which exists only on this node.",
 									  getObjectDescription(&dependency->object, false)),
 							errhint("Use a local schema, remove the dependency, or first replicate that "
-									"object's schema if it has one.")));
+									"object's schema if it has one." PHYSICAL_MODE_HINT)));
 	}
 }
 
@@ -215,7 +216,7 @@ static void check_relation(Oid id)
 						errmsg("cannot replicate relation \"%s\" in a tablespace",
 							   RelationGetRelationName(relation)),
 						errdetail("Tablespaces are not replicated."),
-						errhint("Use the database's default tablespace.")));
+						errhint("Use the database's default tablespace." PHYSICAL_MODE_HINT)));
 	relation_close(relation, AccessShareLock);
 	foreach (cell, dependents_of(RelationRelationId, id))
 	{
@@ -808,7 +809,7 @@ static void check_partitions_not_null(const Ddl *ddl)
 						 errmsg("column \"%s\" would be NOT NULL in table \"%s\" but not in its partitions",
 								command->name, get_rel_name(ddl->table)),
 						 errdetail("A snapshot or backup of such a table could not be loaded."),
-						 errhint("Run DROP NOT NULL in a separate statement.")));
+						 errhint("Run DROP NOT NULL in a separate statement." PHYSICAL_MODE_HINT)));
 	}
 }
 
@@ -945,7 +946,7 @@ static void prepare(Ddl *ddl)
 	if (ddl->named == PLACED_REPLICATED && ddl->is_concurrent && IsA(ddl->statement, AlterTableStmt))
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot detach a partition of a replicated table concurrently"),
-						errhint("Omit CONCURRENTLY.")));
+						errhint("Omit CONCURRENTLY." PHYSICAL_MODE_HINT)));
 	ddl->table = statement_relation(ddl->statement);
 	ddl->effects.is_local = ddl->named == PLACED_LOCAL;
 	if (is_extension_statement(ddl->statement))
@@ -999,7 +1000,7 @@ static void follow_script_rename(Ddl *ddl, const FormerName *former)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot rename replicated schema \"%s\" in this extension script", former->name),
-				 errhint("Rename it in a separate statement instead.")));
+				 errhint("Rename it in a separate statement instead." PHYSICAL_MODE_HINT)));
 	history_record_object(LIST_RENAME, LISTED_SCHEMA, former->name, name);
 	ddl->renamed_schemas = lappend_oid(ddl->renamed_schemas, former->schema);
 }

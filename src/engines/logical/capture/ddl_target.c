@@ -25,6 +25,7 @@
 #include "engines/logical/capture/ddl_target.h"
 #include "engines/logical/local_objects.h"
 #include "engines/logical/spool.h"
+#include "engines/rows/table.h"
 #include "serving/term/term.h"
 
 /* ---------------------------------------------------------------- kinds of statements */
@@ -81,12 +82,11 @@ bool statement_is_about_roles(const Node *statement)
 
 void refuse_mixed_statement(void)
 {
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-		 errmsg("cannot use replicated and local objects in the same statement"),
-		 errdetail("The other nodes do not have this node's temporary or local objects."),
-		 errhint("Use a separate statement for each, or create the local object in a replicated schema.")));
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("cannot use replicated and local objects in the same statement"),
+					errdetail("The other nodes do not have this node's temporary or local objects."),
+					errhint("Use a separate statement for each, or create the local object in a replicated "
+							"schema." PHYSICAL_MODE_HINT)));
 }
 
 void refuse_nested_ddl(void)
@@ -95,7 +95,7 @@ void refuse_nested_ddl(void)
 					errmsg("cannot replicate DDL that runs inside another DDL statement"),
 					errhint("Run it separately instead of from a trigger, a default or a query. "
 							"A superuser can skip an extension's event triggers by setting "
-							"session_replication_role to \"replica\".")));
+							"session_replication_role to \"replica\"." PHYSICAL_MODE_HINT)));
 }
 
 /* ---------------------------------------------------------------- roles */
@@ -366,7 +366,7 @@ static void check_trigger(const RangeVar *table, const char *name)
 						errdetail("It belongs to a constraint or to paxoskv, and has a different name on "
 								  "each node."),
 						errhint("Skip triggers for which pg_trigger.tgisinternal is true, or use DISABLE "
-								"TRIGGER ALL.")));
+								"TRIGGER ALL." PHYSICAL_MODE_HINT)));
 }
 
 /* The trigger's name follows those of its table. */
@@ -430,7 +430,7 @@ static Placement place_builtin_grant(const GrantStmt *grant, bool has_local_obje
 				 errdetail("Privileges on built-in objects are replicated, but the statement also names %s "
 						   "that exists only on this node.",
 						   has_local_role ? "a role" : "an object"),
-				 errhint("Use a separate statement for each role and object.")));
+				 errhint("Use a separate statement for each role and object." PHYSICAL_MODE_HINT)));
 	return has_local_role || has_local_object ? PLACED_LOCAL : PLACED_REPLICATED;
 }
 

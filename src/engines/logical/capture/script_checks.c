@@ -26,6 +26,7 @@
 #include "engines/logical/capture/ddl_target.h"
 #include "engines/logical/capture/script_checks.h"
 #include "engines/logical/roles.h"
+#include "engines/rows/table.h"
 #include "serving/term/term.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
@@ -270,7 +271,7 @@ static void run_replicated_statement(const Node *statement, RunStatement run, vo
 	if (IsA(statement, RenameStmt) && statement_is_about_roles(statement))
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot rename a role in the script of a replicated extension"),
-						errhint("Rename it in a separate statement instead.")));
+						errhint("Rename it in a separate statement instead." PHYSICAL_MODE_HINT)));
 	replicate_named_roles(statement);
 	effects->needs_names = statement_nesting == effects->nesting + 1 && needs_its_names(statement);
 	run_confined(statement, run, argument);

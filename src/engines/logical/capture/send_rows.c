@@ -46,6 +46,7 @@
 #include "serving/term/term.h"
 #include "engines/rows/capture.h"
 #include "engines/rows/nested_names.h"
+#include "engines/rows/table.h"
 
 /* ---------------------------------------------------------------- a table and its key */
 
@@ -283,7 +284,7 @@ static void check_object_names(const ReplicatedTable *table, TupleTableSlot *row
 							errmsg("column \"%s\" of replicated table \"%s\" cannot refer to a local object",
 								   get_attname(RelationGetRelid(table->relation), column->number, false),
 								   RelationGetRelationName(table->relation)),
-							errhint("Store the name as text instead.")));
+							errhint("Store the name as text instead." PHYSICAL_MODE_HINT)));
 	}
 }
 

@@ -48,6 +48,7 @@
 #include "engines/logical/database_objects.h"
 #include "engines/logical/local_objects.h"
 #include "engines/logical/roles.h"
+#include "engines/rows/table.h"
 #include "serving/session/effects.h"
 #include "serving/term/term.h"
 #include "store/shared/workers.h"
@@ -80,7 +81,7 @@ static void refuse_unless_local(const char *what, const char *detail, const char
 {
 	if (pg_atomic_read_u64(&primary_board->term) != 0 && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
-						errdetail_internal("%s", detail), errhint("%s", hint)));
+						errdetail_internal("%s", detail), errhint("%s" PHYSICAL_MODE_HINT, hint)));
 }
 
 static void check_new_database_object(const char *what, const char *hint)
@@ -239,7 +240,7 @@ pg_noreturn static void refuse_explain(void)
 {
 	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					errmsg("cannot create a replicated relation with EXPLAIN ANALYZE"),
-					errhint("Explain the query alone, or create a temporary table.")));
+					errhint("Explain the query alone, or create a temporary table." PHYSICAL_MODE_HINT)));
 }
 
 /* EXPLAIN ANALYZE runs CREATE TABLE AS without passing it to the utility hook. */

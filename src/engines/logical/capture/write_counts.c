@@ -264,7 +264,7 @@ List *counts_find_missed(void)
 			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 							errmsg("cannot replicate a change to a large object"),
 							errhint("Use a bytea column. To make the change on this node only, a superuser "
-									"can set paxoskv.new_objects to \"local\".")));
+									"can set paxoskv.new_objects to \"local\"." PHYSICAL_MODE_HINT)));
 		if (relation_has_replicated_rows(table))
 			missed = lappend_oid(missed, table);
 	}

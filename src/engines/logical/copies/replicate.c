@@ -373,7 +373,7 @@ static void check_large_objects(void *unused)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the database has large objects, which are not replicated"),
 				 errhint("Move them into bytea columns. To keep them on this node only, set "
-						 "paxoskv.new_objects to \"local\", for paxosctl in PGOPTIONS.")));
+						 "paxoskv.new_objects to \"local\", for paxosctl in PGOPTIONS." PHYSICAL_MODE_HINT)));
 }
 
 static void adopt(const List *new_schemas)

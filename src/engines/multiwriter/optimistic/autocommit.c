@@ -84,7 +84,7 @@ bool autocommit_handles_query(const QueryDesc *query)
 			 errmsg("cannot modify multi-writer and local tables in one statement"),
 			 errdetail(
 				 "Multi-writer tables are committed through the log, and local tables only on this node."),
-			 errhint("Use separate statements.")));
+			 errhint("Use separate statements." PHYSICAL_MODE_HINT)));
 	return true;
 }
 
@@ -205,7 +205,7 @@ void autocommit_check_snapshot(void)
 				 errmsg("cannot continue this pipeline under REPEATABLE READ or SERIALIZABLE"),
 				 errdetail("An earlier statement changed multi-writer tables, and this one would not see the "
 						   "change. The earlier change is committed."),
-				 errhint("Enclose the statements of a pipeline in BEGIN and COMMIT.")));
+				 errhint("Enclose the statements of a pipeline in BEGIN and COMMIT." PHYSICAL_MODE_HINT)));
 }
 
 /* ---------------------------------------------------------------- COPY */

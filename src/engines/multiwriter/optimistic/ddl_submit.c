@@ -512,7 +512,7 @@ void ddl_run_replicated(const PlannedStmt *command, const char *text)
 			 errdetail("Replicated DDL takes effect on all nodes and cannot be rolled back. Multiple "
 					   "statements in one query string also form a transaction block."),
 			 errhint("Send the statement separately, outside BEGIN and COMMIT. For Django and Alembic, see"
-					 " docs/frozen/migrations.md.")));
+					 " docs/frozen/migrations.md." PHYSICAL_MODE_HINT)));
 	check_backslashes(name, sql);
 	submit_plain_statement(sql);
 	/* Commit now, so that later statements of a pipeline start a new transaction. */
