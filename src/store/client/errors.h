@@ -1,6 +1,5 @@
 /*
- * errors.h - what a backend's client is told when a command or a read did not go well
- * (docs/reference/sqlstates.md, docs/reference/messages.md).
+ * errors.h - what a backend's client is told when a command or a read did not go well (docs/reference/sqlstates.md).
  *
  * "Refused" always means: certainly not applied, which is said of this attempt.  "Unknown" (40003) always means: it
  * may have been, or may yet be.
