@@ -13,7 +13,7 @@
  *		 24     8  stamp: applied slot when its request id was looked up (O3) or its privileges were checked (V3); else 0
  *		 32     8  origin's clock, microseconds since 1970-01-01 UTC (written_at)
  *		 40     4  origin's node id
- *		 44     4  the role that submitted a command, as entry_role_tag(); 0 unless the cluster has an archive (Z6)
+ *		 44     4  the role that submitted a command, as entry_role_tag(); 0 unless the cluster has an archive or a policy (Z6)
  *		 48        body, by kind (control.h, command/command.h)
  */
 #ifndef PAXOSKV_PAXOS_ENTRY_H

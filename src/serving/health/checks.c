@@ -1,5 +1,5 @@
 /*
- * checks.c - the health checks.  docs/operating/monitoring.md lists them by name.
+ * checks.c - the health checks.  docs/reference/health.md lists them by name.
  *
  * What cannot be confirmed counts as a problem.
  */
