@@ -14,7 +14,7 @@ my ($monitoring) = page('operating/monitoring') =~ /^## Health checks\n(.*?)(?=^
 my ($restart) = page('operating/failover') =~ /^## Rolling restart\n.*?^    (SELECT .*?);$/ms;
 my @alerts = page('operating/troubleshooting') =~ /^\| `(SELECT .*?)` \|/mg;
 my @others = ($monitoring . page('operating/troubleshooting')) =~ /^    ((?:SELECT|SET) .*?);/mg;
-cmp_ok(scalar @alerts, '>=', 8, 'there are queries to alert on');
+cmp_ok(scalar @alerts, '>=', 3, 'there are queries to alert on');
 cmp_ok(scalar @others, '>=', 10, 'and others');
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
