@@ -86,9 +86,15 @@ sub faults_of
 		migration => sub { $workload->migrate });
 }
 
+# PostgreSQL's counts of dead rows start at zero on a new primary, and few of these primaries last as long as autovacuum_naptime.  So this half
+# runs VACUUM itself.
 diag 'the primary changes';
 $soak->run($seconds / 2,
-	events => { faults_of(sub { 1 + int rand 3 }), switchover => sub { $soak->switch_over } },
+	events => {
+		faults_of(sub { 1 + int rand 3 }),
+		switchover => sub { $soak->switch_over },
+		vacuum => sub { $cluster->wait_for('VACUUM', sub { $cluster->try($cluster->primary, 'VACUUM')->{ok} }) }
+	},
 	midway => sub { $soak->replace_node_3 }, measure => \&measure_disks, steps => \%steps);
 
 my $primary = $cluster->settle;
