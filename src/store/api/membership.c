@@ -443,17 +443,30 @@ static void add_change(RowBuilder *row, const MembersView *view, const MemberWai
 	row_add_int64(row, (uint64) wait->since); /* a timestamptz is an int64 */
 }
 
+/* A standby's consensus worker expects every member to vote. */
+static bool is_settled_replica(const MembersView *view, uint32 node_id)
+{
+	int place = config_find(&view->config, node_id);
+
+	return place >= 0 && view->config.members[place].learner &&
+		   declared_options(&view->declared, node_id)->replica;
+}
+
 /* The rows of view paxoskv.changes. */
 Datum paxoskv_read_changes(PG_FUNCTION_ARGS)
 {
 	MembersView *view = palloc0(sizeof(MembersView));
+	bool is_standby;
 
 	InitMaterializedSRF(fcinfo, 0);
 	client_copy_members(view);
+	is_standby = client_read_declared_on_standby(&view->config.cluster_id, &view->declared);
 	for (int i = 0; i < view->n_waits; i++)
 	{
 		RowBuilder row = row_begin(CHANGES_COLUMNS);
 
+		if (is_standby && is_settled_replica(view, view->waits[i].node_id))
+			continue;
 		add_change(&row, view, &view->waits[i]);
 		Assert(row.n == CHANGES_COLUMNS);
 		row_put(fcinfo, &row);

@@ -115,6 +115,7 @@ Datum paxoskv_read_zones(PG_FUNCTION_ARGS)
 
 	InitMaterializedSRF(fcinfo, 0);
 	client_copy_members(view);
+	(void) client_read_declared_on_standby(&view->config.cluster_id, &view->declared);
 	placement_of(&placement, &view->config, &view->declared, NULL);
 	if (placement.n_zones == 1 && placement.zones[0].name[0] == '\0')
 		PG_RETURN_NULL();

@@ -24,6 +24,8 @@ typedef struct MembersChange
 
 /* What the workers last said, without waiting; no members where they say nothing. */
 extern void client_copy_members(MembersView *view);
+/* U25: the workers of a standby in physical mode know no declarations, so this reads the table.  Anywhere else it returns false. */
+extern bool client_read_declared_on_standby(const struct paxos_id *cluster_id, struct declared_set *declared);
 /* Sleeps until the consensus worker updates its view of the members, or until the deadline. */
 extern void client_sleep_on_members(uint64 deadline);
 /* X7: returns a member that is not known to have at least this version and all of these features, or 0. */

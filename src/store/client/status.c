@@ -7,7 +7,7 @@
 #include "access/table.h"
 
 #include "store/catalog/kv_scan.h"
-#include "store/client/client.h"
+#include "store/client/members.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
@@ -115,20 +115,29 @@ void client_extension_created(void)
 		shmem_wake_apply();
 }
 
-void client_read_node_options(NodeStatus *status)
+bool client_read_declared_on_standby(const struct paxos_id *cluster_id, struct declared_set *declared)
 {
 	KeyRange range = key_range_of_prefix(MEMBERS_PARTITION, strlen(MEMBERS_PARTITION), "", 0);
-	struct declared_set declared = {0};
 	Relation table;
 	KvScan scan;
 
 	if (!paxoskv_physical || !RecoveryInProgress() || (table = store_try_open_table("kv")) == NULL)
-		return;
+		return false;
+	memset(declared, 0, sizeof(*declared));
 	for (kv_scan_begin(&scan, &range, NULL); kv_scan_next(&scan);)
-		declared_take(&declared, &status->cluster_id, scan.key, scan.key_length, kv_scan_value(&scan),
+		declared_take(declared, cluster_id, scan.key, scan.key_length, kv_scan_value(&scan),
 					  scan.value_length);
 	kv_scan_end(&scan);
 	table_close(table, AccessShareLock);
+	return true;
+}
+
+void client_read_node_options(NodeStatus *status)
+{
+	struct declared_set declared;
+
+	if (!client_read_declared_on_standby(&status->cluster_id, &declared))
+		return;
 	for (MemberStatus *node = status->nodes; node < status->nodes + status->n_nodes; node++)
 	{
 		node->options = *declared_options(&declared, node->node_id);
