@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/heapam.h"
+#include "access/xlog.h"
 #include "catalog/pg_authid.h"
 #include "funcapi.h"
 #include "utils/builtins.h"
@@ -170,12 +171,13 @@ static void check_history(const HistoryRead *read)
 static bool read_here(void *argument)
 {
 	HistoryRead *read = argument;
+	/* A standby has no apply worker to publish its revision. */
+	uint64 applied = RecoveryInProgress() ? shard_applied_revision() : client_applied_revision();
 	Relation table;
 	bool is_here;
 
 	/* H4: only a linearizable read can tell a revision that is not here yet from one that does not exist. */
-	(void) client_wait_for_read(read->revision > client_applied_revision() ? READ_LINEARIZABLE
-																		   : read->wanted.level);
+	(void) client_wait_for_read(read->revision > applied ? READ_LINEARIZABLE : read->wanted.level);
 	table = store_open_table("kv");
 	if ((is_here = shard_push_snapshot(&read->wanted)))
 	{

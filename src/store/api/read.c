@@ -9,6 +9,7 @@
 
 #include "access/table.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "utils/builtins.h"
@@ -346,6 +347,9 @@ Datum paxos_sync(PG_FUNCTION_ARGS)
 	if (level == READ_LOCAL)
 		await_early_commits();
 	revision = client_wait_for_read(level);
+	/* A standby has no apply worker to publish its revision. */
+	if (RecoveryInProgress())
+		PG_RETURN_INT64((int64) shard_applied_revision());
 	/* With an offset, the revision is read before the slot that replay must reach. */
 	if (shards_use() != SHARDS_ABSENT)
 		revision = Max(revision, client_applied_revision());

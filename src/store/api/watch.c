@@ -7,6 +7,7 @@
 
 #include "access/table.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/pg_collation_d.h"
 #include "catalog/pg_operator_d.h"
 #include "fmgr.h"
@@ -367,6 +368,12 @@ static bool watch_here(void *argument)
 	int64 after = watch->after;
 
 	(void) client_wait_for_read(watch->level);
+	/* Only apply fills the ring. */
+	if (after >= 0 && RecoveryInProgress())
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot watch for changes on a standby"),
+						paxoskv_physical ? errhint("Connect to the primary, or as a relayed role.")
+										 : errhint("Connect to a node of the cluster.")));
 	for (;;)
 	{
 		uint64 seen;
