@@ -74,7 +74,11 @@ bool client_read_log(uint64 slot, ClientLogEntry *entry)
 {
 	uint64 total = 0;
 
-	client_require_workers();
+	client_require_preloaded();
+	client_require_database();
+	/* U1: in physical mode a standby has a log too. */
+	if (!paxoskv_physical)
+		client_require_primary();
 	memset(entry, 0, sizeof(*entry));
 	do
 	{
@@ -146,7 +150,8 @@ uint64 client_trim(void)
 {
 	client_require_preloaded();
 	client_require_database();
-	PreventCommandDuringRecovery("paxos_trim()");
+	if (!paxoskv_physical)
+		PreventCommandDuringRecovery("paxos_trim()");
 	check_trimming();
 	return request_slot(REQUEST_TRIM, false, request_deadline());
 }
