@@ -30,6 +30,9 @@ extern void gate_check_role(void);
 extern void gate_recheck_role(void);
 pg_noreturn extern void gate_refuse(const char *detail);
 
+/* For a session that has moved here.  Waits until the keys are current, but not beyond paxoskv.commit_timeout, and never fails. */
+extern void gate_await_keys(void);
+
 /* Call this before PostgreSQL looks up the role. */
 extern void gate_note_role(const Port *port);
 /* Checks the role again, in a transaction of its own.  If that fails, this process must never run the session. */

@@ -476,6 +476,7 @@ static bool take_over(void)
 	StringInfo input = restoring_input();
 	bool awaits_sync = input->len > 0;
 
+	gate_await_keys();
 	session_resume(saved_state_encode(makeStringInfo(), resume_flags()), awaits_sync);
 	appendBinaryStringInfo(input, talk.up.bytes + talk.up.start, (int) (talk.up.end - talk.up.start));
 	replies_unread(input->data, (size_t) input->len);

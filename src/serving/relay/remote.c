@@ -209,6 +209,7 @@ static void receive_state(void)
 		if (!gate_login_is_current())
 			proc_exit(0);
 	}
+	gate_await_keys();
 	session_resume(&state, true);
 }
 
