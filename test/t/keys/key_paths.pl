@@ -7,6 +7,7 @@ use warnings;
 
 use JSON::PP;
 use PaxosKV::KeyModel;
+use PaxosKV::Physical;
 use PaxosKV::Relay;
 use PaxosKV::Session;
 use PaxosKV::Shards;
@@ -46,11 +47,12 @@ sub check_call
 sub check_path
 {
 	my ($name, $node, $round, %flags) = @_;
+	my $administered = delete $flags{primary} // $node;
 	($session, $model, $calls, @recent) = (PaxosKV::Session->new($node, 'postgres'), PaxosKV::KeyModel->new(partition => $name, %flags), 0);
 	srand $seed;
 	{
 		delete local $ENV{PGUSER};
-		$node->safe_psql('postgres', "SELECT paxos_keep_history('$_', '1 day', '$name')") for PaxosKV::KeyModel::history_prefixes();
+		$administered->safe_psql('postgres', "SELECT paxos_keep_history('$_', '1 day', '$name')") for PaxosKV::KeyModel::history_prefixes();
 	}
 	my $agrees = eval {
 		while ($calls < $calls_per_path)
@@ -133,8 +135,13 @@ my $cluster = PaxosKV::Relay->new(nodes => 2, conf => $quiet);
 $cluster->change('CREATE TABLE t (a int); GRANT paxoskv_writer, paxoskv_locker TO app');
 check_path('deferred in primary mode', $cluster->node(1), sub { deferred_calls('INSERT INTO t VALUES (1)') });
 
+my $physical = PaxosKV::Physical->new(nodes => 2, conf => $quiet);
+
 local $ENV{PGUSER} = 'app';
 check_path('relayed', $cluster->node(2), sub { immediate_calls(); deferred_calls(); });
 is(try_sql('SHOW paxoskv.node_id')->{out}, 1, '... and that session did run on the primary');
+
+check_path('physical', $physical->node(2), sub { immediate_calls(); deferred_calls(); }, primary => $physical->node(1));
+is(try_sql('SHOW paxoskv.node_id')->{out}, 1, '... as did that one, through a standby');
 
 done_testing();
