@@ -14,7 +14,6 @@
 #include "store/client/relation_locks.h"
 #include "engines/logical/objects.h"
 #include "engines/logical/keeper/blockers.h"
-#include "engines/rows/table.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/shmem.h"
@@ -151,7 +150,7 @@ static void release_for_prepare(void)
 	if (is_refused)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot prepare a transaction that has changed or locked replicated objects"),
-						errhint("Use COMMIT instead." PHYSICAL_MODE_HINT)));
+						errhint("Use COMMIT instead.")));
 }
 
 void blockers_xact_event(XactEvent event)
