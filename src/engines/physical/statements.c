@@ -186,7 +186,7 @@ static const struct
 	 " paxos_backup paxos_archive_read paxos_archive_report paxos_restore_begin paxos_restore_write "
 	 "paxos_restore_finish "},
 	{"Standbys are physical copies of the primary, and rejoin by themselves.",
-	 " paxos_verify paxos_resync paxos_recover paxos_adopt_log "},
+	 " paxos_verify paxos_resync paxos_recover "},
 	{"The primary leads the log. Use paxos_transfer_primary() instead.", " paxos_transfer_leader "},
 	{NULL,
 	 " paxos_add_shard paxos_link_shards paxos_split paxos_move_range paxos_rebalance paxos_remove_shard "

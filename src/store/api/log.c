@@ -17,6 +17,7 @@
 #include "store/client/privileges.h"
 #include "libs/command/row.h"
 #include "store/shared/delete_board.h"
+#include "store/shared/settings.h"
 
 PG_FUNCTION_INFO_V1(paxos_log);
 
@@ -272,7 +273,11 @@ PG_FUNCTION_INFO_V1(paxos_adopt_log);
 
 Datum paxos_adopt_log(PG_FUNCTION_ARGS)
 {
-	client_check_may_write("paxos_adopt_log()");
+	/* In physical mode, a node without its log can only be a standby. */
+	if (paxoskv_physical)
+		client_check_session_may_write("paxos_adopt_log()");
+	else
+		client_check_may_write("paxos_adopt_log()");
 	client_adopt_log();
 	PG_RETURN_VOID();
 }

@@ -70,15 +70,20 @@ static bool read_piece(uint64 slot, ClientLogEntry *entry, uint64 *total)
 	return found;
 }
 
+/* U1: in physical mode, a standby has a log too. */
+static void require_log(void)
+{
+	client_require_preloaded();
+	client_require_database();
+	if (!paxoskv_physical)
+		client_require_primary();
+}
+
 bool client_read_log(uint64 slot, ClientLogEntry *entry)
 {
 	uint64 total = 0;
 
-	client_require_preloaded();
-	client_require_database();
-	/* U1: in physical mode a standby has a log too. */
-	if (!paxoskv_physical)
-		client_require_primary();
+	require_log();
 	memset(entry, 0, sizeof(*entry));
 	do
 	{
@@ -162,7 +167,7 @@ void client_adopt_log(void)
 {
 	uint32 origin = LOG_COPIED;
 
-	client_require_workers();
+	require_log();
 	if (!pg_atomic_compare_exchange_u32(&paxos_shared->log_origin, &origin, LOG_ADOPTED) &&
 		origin != LOG_ADOPTED)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -143,10 +143,6 @@ static bool is_adopted(void)
 /* Only who moved it knows whether the original went on. */
 pg_noreturn static void refuse_copy(ConsensusWorker *consensus)
 {
-	const char *remedy =
-		paxoskv_physical ? "Move the original log directory back. If it is lost,"
-						 : "If the server was stopped during the copy, and the original has not been used "
-						   "since and never will be, call paxos_adopt_log(). Otherwise";
 	char detail[MAXPGPATH + 128];
 
 	snprintf(detail, sizeof(detail),
@@ -155,7 +151,9 @@ pg_noreturn static void refuse_copy(ConsensusWorker *consensus)
 	pg_atomic_write_u32(&paxos_shared->log_origin, LOG_COPIED);
 	consensus->reason_is_over = is_adopted;
 	consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-						   "the log directory is a copy", detail, psprintf("%s " JOIN_ANEW, remedy));
+						   "the log directory is a copy", detail,
+						   "If the server was stopped during the copy, and the original has not been used "
+						   "since and never will be, call paxos_adopt_log(). Otherwise " JOIN_ANEW);
 }
 
 pg_noreturn static void log_assert_failed(const char *condition, const char *file, int line)

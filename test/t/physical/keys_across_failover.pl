@@ -6,6 +6,7 @@ use warnings;
 
 use PaxosKV::Moving qw(ask outcome);
 use PaxosKV::Physical;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $cluster = PaxosKV::Physical->new;
@@ -83,5 +84,18 @@ $cluster->comes_to_show($primary, "SELECT string_agg(kind, ' ') FROM paxos_histo
 $cluster->query($primary, "SELECT paxos_revoke('app', 'all', 'private', 'app/'), paxos_keep_history('h/', '1 s')");
 is(ask($app, "SELECT paxos_get('app/k', 'private')"), '42501', '... revokes privileges');
 $cluster->comes_to_show($primary, "SELECT oldest_revision > $first FROM paxoskv.histories", 't', '... and trims the history');
+
+# ---------------------------------------------------------------- a move to another disk
+
+my ($moved) = $cluster->standbys;
+my $data = $cluster->node($moved)->data_dir;
+$cluster->stop($moved);
+system_or_bail('sh', '-c', 'mv "$1" "$1.old" && cp -a "$1.old" "$1"', 'sh', $data);
+$cluster->node($moved)->launch;
+$cluster->wait_for('the copy to be noticed', sub { $cluster->try($moved, 'SELECT detail FROM paxos_status()')->{out} =~ /is a copy/ });
+$cluster->rejoins($moved);
+is($cluster->try($moved, 'SELECT paxos_adopt_log()')->{err}, '', 'a standby adopts its copied log');
+$cluster->settle;
+is($cluster->rejoins($moved), '', '... and streams again with the data that it has');
 
 done_testing();
