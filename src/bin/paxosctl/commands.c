@@ -297,8 +297,8 @@ const struct command commands[] = {
 	 run_stop_replicating},
 	{"transfer-primary", "NODE-ID", 1, 1, 0, COMPLETE_NODES,
 	 "make another node the primary and print its term",
-	 "Open transactions get paxoskv.commit_timeout to finish. Sessions move to the new\n"
-	 "primary, except for those that the view paxoskv.pinned_sessions lists.",
+	 "Open transactions get three times paxoskv.commit_timeout to finish. Sessions move to\n"
+	 "the new primary, except for those that the view paxoskv.pinned_sessions lists.",
 	 run_transfer_primary},
 	{"backup", "FILE [SHARD=ADDRESSES...]", 1, WORDS_MAX,
 	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST) |
