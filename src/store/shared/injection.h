@@ -9,8 +9,8 @@
 extern void injection_wait(const char *name);
 
 /*
- * Waits while paxoskv.suspend_at names this point, or until the statement is canceled.  No point's name may contain another's, and
- * docs/reference/settings.md lists them all.  The caller must not hold an LWLock or a spinlock.
+ * Waits while paxoskv.suspend_at names this point, or until the statement is canceled.  No point's name may contain another's.
+ * The caller must not hold an LWLock or a spinlock.
  */
 static inline void injection_point(const char *name)
 {

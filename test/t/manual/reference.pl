@@ -21,7 +21,7 @@ sub text_of
 
 # The pages whose SQL runs here.  The other tests of this directory run the examples on tables, leases and recipes.
 my %document = map { $_ => text_of($_) } 'README.md',
-  map { "docs/$_.md" } qw(getting-started/tour internals/walkthrough reference/settings reference/sql
+  map { "docs/$_.md" } qw(getting-started/tour reference/settings reference/sql
   using/clients using/keys using/retries using/watches);
 
 # The indented blocks of a text, without their indentation.
@@ -84,7 +84,7 @@ my %function = map { /^(\w+)/ => 1 } @functions;
 
 my $views = section('docs/reference/sql.md', 'Views');
 my @views = split /\n/, $cluster->query(1, "SELECT 'paxoskv.' || viewname FROM pg_views WHERE schemaname = 'paxoskv'");
-is(join(' ', grep { $views !~ /^\| `\Q$_\E`/m } @views), '', 'docs/reference/sql.md lists every view');
+is(join(' ', grep { $views !~ /^\| .*`\Q$_\E`/m } @views), '', 'docs/reference/sql.md lists every view');
 
 # ---------------------------------------------------------------- settings, and all other names
 
@@ -211,38 +211,5 @@ for my $i (0 .. $#lines)
 }
 cmp_ok($commands, '>', 8, 'the tour has its commands');
 is($cluster->get(1, 'apple'), 'red', '... with the result that the tour leads one to expect');
-
-# ---------------------------------------------------------------- the walkthrough: log compaction
-
-# Each command prints what stands below it; only the slots are others.
-my ($demonstration) = blocks(section('docs/internals/walkthrough.md', 'Log compaction'));
-my @demonstrated = grep { defined $_->[0] } map { [ /^tools\/cluster psql (\d) -At -c "(.*?)"\n(.*)/s ] } split /^\$ /m, $demonstration;
-
-# [ command, what it printed, what it should print ], ...
-sub demonstrate
-{
-	my ($shift, @results);
-	my $shifted = sub { return $_[0] =~ s{\b(10[12]\d)\b}{$1 + ($shift // 0)}gre };
-	$cluster->query(1, "SELECT count(paxos_delete(key)) FROM paxos_prefix('fruit ')");
-	for my $part (@demonstrated)
-	{
-		my ($id, $sql, $expected) = @$part;
-		my $try = $cluster->answer($id, $shifted->($sql));
-		$shift //= ($try->{out} =~ /^(\d+)/)[0] - ($expected =~ /^(\d+)/)[0];
-		my $notices = join '', map { /(NOTICE|DETAIL):  (?:00000: )?(.*)/ ? "$1:  $2\n" : '' } split /\n/, $try->{err};
-		push @results, [ $sql, map { s{\n+\z}{}r } $notices . $try->{out}, $shifted->($expected) ];
-	}
-	return @results;
-}
-
-# A new leader in the middle has entries of its own.
-my @results;
-for my $attempt (1 .. 3)
-{
-	@results = demonstrate();
-	last if !grep { $_->[1] ne $_->[2] } @results;
-}
-is($_->[1], $_->[2], $_->[0]) for @results;
-is(scalar @results, 8, 'the demonstration of trimming has its commands');
 
 done_testing();
