@@ -132,7 +132,7 @@ my $continued = "hostssl all +paxoskv_app \\\r\n 10.2.0.0/16 scram-sha-256";
 PaxosKV::Cluster::write_lines("$data/more.rules", $continued);
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", @other_rules, $cluster->node(1)->pg_version >= 16 ? 'include more.rules' : $continued);
 like($cluster->ctl(@join, '--dry-run', tls('node')), qr/^0 .*\+paxoskv_app +10\.2\.0\.0/s, 'a rule that is continued or included is copied');
-PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split(/\n/, $rules), 'host postgres all 10.3.0.0/16 ldap ldapserver=x ldapbasedn=x ldapbindpasswd=hidden');
+PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split(/\n/, $rules), 'host postgres all 10.3.0.0/16 radius radiusservers=127.0.0.1 radiussecrets=hidden');
 like($cluster->ctl(@join, '--dry-run', tls('node')), qr/\A0 (?!.*hidden).*\+ host postgres all 10\.3/s, "... and so is another database's, without showing its secret");
 $cluster->query(2, 'CREATE DATABASE billing');
 like($cluster->ctl(@join, '--dry-run', tls('node')), qr/\A0 (?=.*keeps its own rules)(?!.*(- host|10\.3\.0)).*\+ hostssl \S+ \+paxoskv_app/s, 'a server with other databases keeps its rules');
