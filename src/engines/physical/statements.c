@@ -14,6 +14,7 @@
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
+#include "pgstat.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/fmgrtab.h"
@@ -120,6 +121,8 @@ void physical_end_statement(bool may_have_written)
 /* A transfer waits for the transactions that are registered.  On a standby, PostgreSQL refuses the statement itself. */
 static void begin_write(void)
 {
+	/* SET outranks the server's override, and commit.c needs the counts. */
+	pgstat_track_counts = true;
 	if (!RecoveryInProgress() && !XactReadOnly)
 		(void) term_begin_write("write");
 }

@@ -18,7 +18,8 @@ $cluster->change(q{
 	CREATE TABLE parted (n int) PARTITION BY LIST (n);
 	CREATE UNLOGGED TABLE staging PARTITION OF parted FOR VALUES IN (1);
 	CREATE TABLE durable PARTITION OF parted DEFAULT;
-	GRANT ALL ON parted, staging TO app});
+	GRANT ALL ON parted, staging TO app;
+	GRANT SET ON PARAMETER track_counts TO app});
 
 my @cases = (
 	'a commit that has arrived' => { chosen => $insert, answer => 'INSERT 0 1', @lives, rows => 1 },
@@ -36,6 +37,7 @@ my @cases = (
 	'a temporary table' => { before => ['CREATE TEMP TABLE own ()'], after => [ 'SELECT 1' => qr/^ended/ ] },
 	(map { ($_ => { before => [$_], after => [ 'SELECT 1' => qr/^ended/ ] }) } 'INSERT INTO staging VALUES (1)', 'INSERT INTO parted VALUES (1)',
 		'CREATE UNLOGGED TABLE "own <#>" AS SELECT'),
+	'unlogged rows without statistics' => { before => [ 'SET track_counts = off', 'INSERT INTO staging VALUES (1)' ], after => [ 'SELECT 1' => qr/^ended/ ] },
 	'a logged partition' => { before => ['INSERT INTO parted VALUES (2)'], @lives },
 	map { ($_ => { stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } 'NOTIFY jobs', "SELECT paxos_put('<#>', '')");
 
