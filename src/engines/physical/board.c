@@ -54,6 +54,7 @@ void physical_board_attach(void)
 	pg_atomic_init_u64(&board->archived_lsn, 0);
 	pg_atomic_init_u32(&board->is_disk_full, 0);
 	pg_atomic_init_u32(&board->is_stopping, 0);
+	pg_atomic_init_u64(&board->preference_slot, 0);
 	pg_atomic_init_u64(&board->role_checked_ms, 0);
 	SpinLockInit(&board->receiver.mutex);
 	board->receiver.procno = NO_PROC;
@@ -200,6 +201,22 @@ static void fold_command(const struct entry_header *header, const struct operati
 				  &command);
 }
 
+/* G9: such a command ends by deleting the row of the last transfer, which the removal of a node's options does not. */
+static bool sets_preference(struct command_reader *reader, struct operation operation)
+{
+	bool has_preference = false;
+
+	while (is_members_partition(operation.partition, operation.partition_length))
+	{
+		if (is_own_key_with_prefix(&operation, "leader"))
+			return has_preference;
+		has_preference |= is_own_key_with_prefix(&operation, "preference/");
+		if (command_next(reader, &operation) != DECODE_OK)
+			break;
+	}
+	return false;
+}
+
 void board_fold(uint64 slot, const struct paxos_entry *entry)
 {
 	struct command_reader reader;
@@ -212,9 +229,16 @@ void board_fold(uint64 slot, const struct paxos_entry *entry)
 		return;
 	if (header.kind == ENTRY_STOP_SIGN && stop_sign_decode(entry, &next) == DECODE_OK)
 		control_reconfigure(&folded, &next);
-	else if (header.kind == ENTRY_COMMAND && command_open(&reader, entry) == DECODE_OK &&
-			 command_next(&reader, &put) == DECODE_OK && is_own_key_with_prefix(&put, CONTROL_KEY))
+	else if (header.kind != ENTRY_COMMAND || command_open(&reader, entry) != DECODE_OK ||
+			 command_next(&reader, &put) != DECODE_OK)
+		return;
+	else if (is_own_key_with_prefix(&put, CONTROL_KEY))
 		fold_command(&header, &put);
+	else if (sets_preference(&reader, put))
+	{
+		folded.is_pinned = false;
+		pg_atomic_write_u64(&physical_board->preference_slot, slot);
+	}
 	else
 		return;
 	has_changed = true;

@@ -103,6 +103,9 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 is_disk_full;
 	pg_atomic_uint32 is_stopping;
 
+	/* Written by the consensus worker: the last slot that has set a preference. */
+	pg_atomic_uint64 preference_slot;
+
 	pg_atomic_uint64 role_checked_ms;
 	ReceiverBoard receiver;
 	SendersBoard senders;

@@ -62,6 +62,9 @@ static bool outranks(uint32 node_id, uint32 other_id)
 struct control_transfer switchover_find_relief(const struct steward_facts *facts)
 {
 	const struct control *control = facts->control;
+	/* The end of an override is folded before the new preference is applied, and the old ones must not count meanwhile. */
+	bool heeds_preferences = !control->is_pinned && pg_atomic_read_u64(&paxos_shared->applied_slot) >=
+														pg_atomic_read_u64(&physical_board->preference_slot);
 	uint32 best = 0;
 
 	for (uint32 i = 0; i < control->config.n_members; i++)
@@ -74,7 +77,7 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 	}
 	if (succession_is_unwanted(facts->node_id))
 		return (struct control_transfer){best, CAUSE_LEAVING};
-	if (best != 0 && !control->is_pinned && outranks(best, facts->node_id))
+	if (best != 0 && heeds_preferences && outranks(best, facts->node_id))
 		return (struct control_transfer){best, CAUSE_PREFERENCE};
 	return (struct control_transfer){0};
 }

@@ -85,6 +85,14 @@ $cluster->query($primary, "SELECT paxos_revoke('app', 'all', 'private', 'app/'),
 is(ask($app, "SELECT paxos_get('app/k', 'private')"), '42501', '... revokes privileges');
 $cluster->comes_to_show($primary, "SELECT oldest_revision > $first FROM paxoskv.histories", 't', '... and trims the history');
 
+# ---------------------------------------------------------------- preferences
+
+my ($preferred) = $cluster->standbys;
+$cluster->transfer($primary);
+$cluster->query($primary, "SELECT paxos_alter_node($preferred, preference => 1)");
+$cluster->comes_to_show($preferred, 'SELECT pg_is_in_recovery()', 'f', 'a new preference ends the override of a transfer');
+$cluster->settle;
+
 # ---------------------------------------------------------------- a move to another disk
 
 my ($moved) = $cluster->standbys;
