@@ -59,6 +59,21 @@ static bool outranks(uint32 node_id, uint32 other_id)
 	return result;
 }
 
+/* G8: whether the same life of this node has been the best successor for long enough.  Otherwise one that keeps crashing would keep taking over. */
+static bool has_proven_stable(const struct steward_facts *facts, uint32 node_id)
+{
+	static uint64 watched_life = 0;
+	static uint64 since_ms;
+	int place = control_place(facts->control, node_id);
+	uint64 life = place >= 0 ? facts->control->nodes[place].report.life : 0;
+
+	if (life != watched_life)
+		since_ms = facts->now_ms;
+	watched_life = life;
+	return life != 0 &&
+		   facts->now_ms >= since_ms + PREFERENCE_WAIT_TIMEOUTS * (uint64) paxoskv_election_timeout;
+}
+
 struct control_transfer switchover_find_relief(const struct steward_facts *facts)
 {
 	const struct control *control = facts->control;
@@ -77,7 +92,7 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 	}
 	if (succession_is_unwanted(facts->node_id))
 		return (struct control_transfer){best, CAUSE_LEAVING};
-	if (best != 0 && heeds_preferences && outranks(best, facts->node_id))
+	if (has_proven_stable(facts, best) && heeds_preferences && outranks(best, facts->node_id))
 		return (struct control_transfer){best, CAUSE_PREFERENCE};
 	return (struct control_transfer){0};
 }

@@ -8,6 +8,7 @@ use PaxosKV::Moving qw(ask outcome);
 use PaxosKV::Physical;
 use PostgreSQL::Test::Utils;
 use Test::More;
+use Time::HiRes qw(time);
 
 my $cluster = PaxosKV::Physical->new;
 $cluster->change(
@@ -87,10 +88,19 @@ $cluster->comes_to_show($primary, "SELECT oldest_revision > $first FROM paxoskv.
 
 # ---------------------------------------------------------------- preferences
 
+$cluster->start(1);
+$cluster->settle;
 my ($preferred) = $cluster->standbys;
 $cluster->transfer($primary);
 $cluster->query($primary, "SELECT paxos_alter_node($preferred, preference => 1)");
 $cluster->comes_to_show($preferred, 'SELECT pg_is_in_recovery()', 'f', 'a new preference ends the override of a transfer');
+$cluster->settle;
+$cluster->kill($preferred);
+my $timeout_ms = $cluster->query($cluster->primary, "SELECT setting FROM pg_settings WHERE name = 'paxoskv.election_timeout'");
+my $started = time;
+$cluster->start($preferred);
+$cluster->wait_for('the preferred node', sub { $cluster->primary == $preferred });
+cmp_ok(time - $started, '>=', 10 * $timeout_ms / 1000, 'after a crash, the preferred node has to stay up for ten election timeouts');
 $cluster->settle;
 
 # ---------------------------------------------------------------- a move to another disk
