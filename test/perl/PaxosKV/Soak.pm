@@ -48,7 +48,7 @@ sub fill_log
 	my $primary = $cluster->primary;
 	my $filler = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 30000))";
 	$cluster->try($primary, "SELECT count(paxos_cas('filler', 'absent', $filler)) FROM generate_series(1, 50)")
-	  while $cluster->query($primary, 'SELECT log_bytes FROM paxoskv.stat_log') < 1024**3;
+	  while grep { $cluster->query($_, 'SELECT log_bytes FROM paxoskv.stat_log') < 1024**3 } $cluster->ids;
 	return;
 }
 
@@ -89,16 +89,17 @@ sub replace_node_3
 
 # ---------------------------------------------------------------- measures
 
-# Returns pairs of a measure and its value.
+# Returns pairs of a measure and its value.  In physical mode, some workers are not in pg_stat_activity, and cannot log their memory contexts.
 sub measure_workers
 {
 	my ($self, $id) = @_;
 	my $cluster = $self->{cluster};
-	my @pids = split /\n/,
-	  $cluster->query($id, "SELECT pid FROM pg_stat_activity WHERE backend_type ~ '^(paxoskv (consensus|apply|replay|term|lease|steward)|startup)'");
+	my $workers = 'paxoskv (consensus|apply|replay|term|lease|steward|WAL)|startup';
+	my @pids = grep { eval { slurp_file("/proc/$_/cmdline") =~ /: ($workers)/ } } $cluster->pids($id);
+	my @listed = split /\n/, $cluster->query($id, "SELECT pid FROM pg_stat_activity WHERE backend_type ~ '^($workers)'");
 	return (
 		"private kB of node ${id}'s workers" => private_kb(@pids),
-		"kB in the memory contexts of node ${id}'s workers" => int(sum0(map { ($cluster->memory_in_use($id, $_))[1] // 0 } @pids) / 1024),
+		"kB in the memory contexts of node ${id}'s workers" => int(sum0(map { ($cluster->memory_in_use($id, $_))[1] // 0 } @listed) / 1024),
 		"file descriptors of node ${id}'s workers" => sum0(map { scalar(() = glob "/proc/$_/fd/*") } @pids));
 }
 

@@ -87,16 +87,18 @@ sub faults_of
 }
 
 # PostgreSQL's counts of dead rows start at zero on a new primary, and few of these primaries last as long as autovacuum_naptime.  So this half
-# runs VACUUM itself.
+# runs VACUUM after each event, and only the second one relies on autovacuum.
 diag 'the primary changes';
 $soak->run($seconds / 2,
-	events => {
-		faults_of(sub { 1 + int rand 3 }),
-		switchover => sub { $soak->switch_over },
-		vacuum => sub { $cluster->wait_for('VACUUM', sub { $cluster->try($cluster->primary, 'VACUUM')->{ok} }) }
+	events => { faults_of(sub { 1 + int rand 3 }), switchover => sub { $soak->switch_over } },
+	midway => sub { $soak->replace_node_3 },
+	measure => sub {
+		$cluster->wait_for('VACUUM', sub { $cluster->try($cluster->primary, 'VACUUM')->{ok} });
+		return measure_disks();
 	},
-	midway => sub { $soak->replace_node_3 }, measure => \&measure_disks, steps => \%steps);
+	steps => \%steps);
 
+$soak->fill_log($seconds / 2);
 my $primary = $cluster->settle;
 my ($victim, $bystander) = $cluster->standbys;
 diag "node $primary stays the primary";
