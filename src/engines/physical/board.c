@@ -201,7 +201,10 @@ static void fold_command(const struct entry_header *header, const struct operati
 				  &command);
 }
 
-/* G9: such a command ends by deleting the row of the last transfer, which the removal of a node's options does not. */
+/*
+ * G9: returns whether the command sets a preference.  Removing a node also touches its preference, but only a command that sets one goes on to
+ * delete the key "leader", which records the last transfer.
+ */
 static bool sets_preference(struct command_reader *reader, struct operation operation)
 {
 	bool has_preference = false;

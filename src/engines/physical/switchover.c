@@ -59,7 +59,10 @@ static bool outranks(uint32 node_id, uint32 other_id)
 	return result;
 }
 
-/* G8: whether the same life of this node has been the best successor for long enough.  Otherwise one that keeps crashing would keep taking over. */
+/*
+ * G8: returns whether the node has been the best successor for long enough, without a restart.  Otherwise a node that keeps crashing would keep
+ * taking over.  This has to be called in every turn, so that it notices an interruption.
+ */
 static bool has_proven_stable(const struct steward_facts *facts, uint32 node_id)
 {
 	static uint64 watched_life = 0;
@@ -182,6 +185,7 @@ static bool submit(struct control **control, uint64 term, uint32 successor)
 	return true;
 }
 
+/* U1: after a restart, the control state can be outdated until it includes a report that this server has made since. */
 static bool is_stale(const struct control *control)
 {
 	return !control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id),
