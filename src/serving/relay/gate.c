@@ -37,7 +37,6 @@
 /* A node that is further behind sends the client on, which is faster than waiting. */
 #define CATCH_UP_MS 1000
 #define BEHIND "It has not yet replayed all changes of roles."
-#define APPLY_POLL_MS 10
 #define MAY_BE_OUTDATED "The login has failed, but this node may not have the current roles and passwords."
 
 static const char *password_hash = "";
@@ -252,31 +251,11 @@ bool gate_is_in_doubt(void)
 		   !client_try_sync(catch_up_deadline());
 }
 
-static bool can_apply(void)
-{
-	const ApplyReport *report = &paxos_shared->report;
-	bool result;
-
-	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	result = !report->stopped && (report->database == DATABASE_UNKNOWN || report->database == DATABASE_READY);
-	LWLockRelease(paxos_shared->status_lock);
-	return result;
-}
-
 /* U24: apply does not wait for the standbys, so a new primary's tables can lack writes of keys that the session has already seen. */
 void gate_await_keys(void)
 {
-	uint64 chosen = pg_atomic_read_u64(&paxos_shared->chosen_slot);
-	uint64 deadline = request_deadline();
-
-	if (!paxoskv_physical || strcmp(MyProcPort->database_name, paxoskv_database) != 0)
-		return;
-	shmem_await_slot(chosen);
-	while (pg_atomic_read_u64(&paxos_shared->applied_slot) < chosen && can_apply() &&
-		   request_time_left(deadline) > 0)
-		(void) ConditionVariableTimedSleep(&paxos_shared->applied_cv, APPLY_POLL_MS,
-										   compat_wait_event("PaxoskvApplied"));
-	ConditionVariableCancelSleep();
+	if (paxoskv_physical && strcmp(MyProcPort->database_name, paxoskv_database) == 0)
+		client_try_await_applied(pg_atomic_read_u64(&paxos_shared->chosen_slot), request_deadline());
 }
 
 /* ---------------------------------------------------------------- refusing */

@@ -18,6 +18,7 @@
 /* The names of the extension's own partitions begin with this. */
 #define OWN_PARTITIONS "paxoskv:"
 #define EARLY_COMMITS_WAIT_MS 250
+#define APPLY_POLL_MS 10
 /* R6: each read fetches the entries that it passes, so it must not burden the consensus worker with a large backlog. */
 #define PASSED_BYTES_MAX (1 << 20)
 
@@ -294,20 +295,36 @@ bool client_try_sync(uint64 deadline)
 	return is_answered && await_applied(&paxos_shared->applied_slot, slot, deadline, false);
 }
 
+static bool can_apply(void)
+{
+	const ApplyReport *report = &paxos_shared->report;
+	bool result;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	result = !report->stopped && (report->database == DATABASE_UNKNOWN || report->database == DATABASE_READY);
+	LWLockRelease(paxos_shared->status_lock);
+	return result;
+}
+
+void client_try_await_applied(uint64 slot, uint64 deadline)
+{
+	shmem_await_slot(slot);
+	while (pg_atomic_read_u64(&paxos_shared->applied_slot) < slot && can_apply() &&
+		   request_time_left(deadline) > 0)
+		(void) ConditionVariableTimedSleep(&paxos_shared->applied_cv, APPLY_POLL_MS,
+										   compat_wait_event("PaxoskvApplied"));
+	ConditionVariableCancelSleep();
+}
+
 /* If apply is stuck, a session waits only once. */
 void client_await_early_commits(void)
 {
 	static uint64 awaited = 0;
 	uint64 slot = primary_board != NULL ? pg_atomic_read_u64(&primary_board->early_slot) : 0;
-	uint64 deadline = clock_ms() + EARLY_COMMITS_WAIT_MS;
 
 	if (slot <= awaited)
 		return;
-	shmem_await_slot(slot);
-	while (pg_atomic_read_u64(&paxos_shared->applied_slot) < slot && request_time_left(deadline) > 0)
-		(void) ConditionVariableTimedSleep(&paxos_shared->applied_cv, request_time_left(deadline),
-										   compat_wait_event("PaxoskvApplied"));
-	ConditionVariableCancelSleep();
+	client_try_await_applied(slot, clock_ms() + EARLY_COMMITS_WAIT_MS);
 	awaited = slot;
 }
 
