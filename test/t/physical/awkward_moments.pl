@@ -89,7 +89,12 @@ my $consumer = superuser($old, replication => 'database', wal_sender_timeout => 
 is(ask($consumer, 'CREATE_REPLICATION_SLOT feed LOGICAL pgoutput'), 'feed', 'a client creates a slot');
 $consumer->send(PaxosKV::Wire::query("START_REPLICATION SLOT feed LOGICAL 0/0 (proto_version '1', publication_names 'feed')"));
 $consumer->await('W');
-outlasts_shutdown('a silent consumer', $old, sub { undef $consumer });
+# The sender would exit by itself if a checkpoint happened to write WAL after the standbys had left, so it is suspended while it is idle.
+my $sender;
+$cluster->wait_for('an idle sender', sub { $sender = $cluster->query($old, "SELECT pid FROM pg_stat_activity JOIN pg_replication_slots
+	ON pid = active_pid WHERE slot_name = 'feed' AND wait_event ILIKE 'WalSenderWaitForWal'") });
+$cluster->signal($old, 'STOP', $sender);
+outlasts_shutdown('a silent consumer', $old, sub { undef $consumer; $cluster->signal($old, 'CONT', $sender) });
 
 # A standby is promoted right after a WAL switch, so the timelines fork between two segments (PostgreSQL commit fb886c153b).
 $old = $cluster->settle;
