@@ -84,6 +84,8 @@ SQL
 	$cluster->node($primary)->safe_psql('postgres', 'INSERT INTO cached VALUES (1000)');
 	is($cluster->query($secondary, 'SELECT max(n) FROM cached'), 1000, "... and in a domain's constraint");
 
+	# From PostgreSQL 17 on, CREATE INDEX ignores the session's search_path, so the primary itself rejects this index.
+	return if $cluster->node($primary)->pg_version >= 17;
 	$cluster->query($primary, <<'SQL');
 CREATE ROLE librarian;
 CREATE SCHEMA library AUTHORIZATION librarian;
