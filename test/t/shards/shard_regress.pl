@@ -33,13 +33,14 @@ sub adapt
 	return join '', grep { !/$local/ } split /(?<=;\n)|(?<=\\gset\n)/, $script;
 }
 
-# Only the node that owns a partition can tell that it is empty.
+# Only the node that owns a partition can tell that it is empty, and a large delete reports its progress only if it is slow.
 sub output_of
 {
 	my ($cluster, $script) = @_;
 	my ($out, $err) = ('', '');
 	$cluster->node(1)->psql('postgres', "\\set SHOW_CONTEXT never\n$script", stdout => \$out, stderr => \$err, on_error_stop => 0);
 	$err =~ s/^.*NOTICE:  partition .* has no keys yet\nHINT: .*\n?//mg;
+	$err =~ s/^.*INFO:  paxoskv is still deleting the keys\n?//mg;
 	return [ split(/\n/, $out), split(/\n/, $err) ];
 }
 
