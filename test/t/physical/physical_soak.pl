@@ -29,11 +29,14 @@ my $soak = PaxosKV::Soak->new($cluster, $workload);
 
 sub kb_of { my ($directory) = @_; return sum0(map { (run_command([ 'du', '-sk', $cluster->node($_)->data_dir . "/$directory" ]))[0] =~ /^(\d+)/ } 1 .. 3); }
 
+sub age_of { my ($query) = @_; return $cluster->query($cluster->primary, "SELECT coalesce(extract(epoch FROM now() - ($query))::int, 0)"); }
+
+# The numbers of keys and versions follow the rate of writes, and so the machine's speed.  Their ages show whether deletion keeps up.
 sub measure_disks
 {
 	return ((map { ("kB in $_" => kb_of($_)) } qw(base pg_wal paxoskv)),
-		'keys' => $cluster->query($cluster->primary, "SELECT count(*) FROM paxos_prefix('')"),
-		'versions in the history' => $cluster->query($cluster->primary, "SELECT count(*) FROM paxos_history(prefix => 'counters/')"));
+		'seconds of the oldest expiring key' => age_of("SELECT min(written_at) FROM paxoskv.kv WHERE key LIKE 'expiring/%'"),
+		'seconds of the oldest version' => age_of("SELECT min(changed_at) FROM paxos_history(prefix => 'counters/')"));
 }
 
 sub measure_sessions
@@ -73,8 +76,8 @@ $repository->run($cluster->node(1), 'backup', '--start-fast');
 $soak->fill_log($seconds / 2);
 $workload->start;
 
-# pg_wal grows and shrinks by whole segments, on each of three nodes.
-my %steps = ('kB in pg_wal' => 3 * 2 * 16384);
+# pg_wal grows and shrinks by whole segments, on each of three nodes.  A failover delays expiry by a few seconds.
+my %steps = ('kB in pg_wal' => 3 * 2 * 16384, 'seconds of the oldest expiring key' => 5);
 
 sub faults_of
 {
