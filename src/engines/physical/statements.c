@@ -25,6 +25,7 @@
 #include "engines/physical/postmaster.h"
 #include "engines/physical/statements.h"
 #include "serving/session/effects.h"
+#include "serving/session/session.h"
 #include "serving/term/term.h"
 #include "store/api/extension.h"
 #include "store/client/command.h"
@@ -121,10 +122,12 @@ void physical_end_statement(bool may_have_written)
 /* A transfer waits for the transactions that are registered.  On a standby, PostgreSQL refuses the statement itself. */
 static void begin_write(void)
 {
-	/* SET outranks the server's override, and commit.c needs the counts. */
-	pgstat_track_counts = true;
-	if (!RecoveryInProgress() && !XactReadOnly)
-		(void) term_begin_write("write");
+	if (RecoveryInProgress() || XactReadOnly)
+		return;
+	(void) term_begin_write("write");
+	/* SET outranks the server's override.  Without the counts, commit.c cannot tell whether the rows have gone to an unlogged table. */
+	if (!pgstat_track_counts)
+		session_note_local_rows();
 }
 
 /* ---------------------------------------------------------------- statements */
