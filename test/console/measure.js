@@ -1,4 +1,4 @@
-// Measures the figures of docs/internals/paxosctl.md, on three nodes with a million keys. Nothing else should be running.
+// Measures what the console costs, on three nodes with a million keys. Nothing else should be running.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import {
