@@ -29,7 +29,12 @@ my $soak = PaxosKV::Soak->new($cluster, $workload);
 
 sub kb_of { my ($directory) = @_; return sum0(map { (run_command([ 'du', '-sk', $cluster->node($_)->data_dir . "/$directory" ]))[0] =~ /^(\d+)/ } 1 .. 3); }
 
-sub age_of { my ($query) = @_; return $cluster->query($cluster->primary, "SELECT coalesce(extract(epoch FROM now() - ($query))::int, 0)"); }
+# An empty result would hide a backlog, so this fails unless the query finds a row.
+sub age_of
+{
+	my ($query) = @_;
+	return $cluster->wait_for($query, sub { $cluster->query($cluster->primary, "SELECT ceil(extract(epoch FROM now() - ($query)))") });
+}
 
 # The numbers of keys and versions follow the rate of writes, and so the machine's speed.  Their ages show whether deletion keeps up.
 sub measure_disks
