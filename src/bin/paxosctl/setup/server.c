@@ -21,6 +21,8 @@
 #define SERVER_USER "postgres"
 /* A restart command may return this long before the server appears. */
 #define START_MS 15000
+/* A server that restarts itself is away for about a second. */
+#define SELF_RESTART_MS 3000
 
 /* ---------------------------------------------------------------- connecting */
 
@@ -78,6 +80,24 @@ static bool await_server(struct setup *setup, int64_t until)
 	return state == PQPING_OK;
 }
 
+/*
+ * Waits until a restored server has ended its recovery, or has paused at its target.  Before that, it may restart at any moment to raise a
+ * setting, so no other query is safe.
+ */
+static void await_recovery(struct setup *setup)
+{
+	static const char is_replaying[] =
+		"SELECT CASE WHEN pg_is_in_recovery() AND (pg_stat_file('recovery.signal', true)).size IS NOT NULL"
+		" THEN pg_get_wal_replay_pause_state() <> 'paused' END";
+	const PGresult *row = sql_try(&setup->local, is_replaying);
+
+	if (first_value(row)[0] == 't')
+		remark("waiting for the recovery to reach its target");
+	for (; row != NULL ? first_value(row)[0] == 't' : await_server(setup, now_ms() + START_MS);
+		 row = sql_try(&setup->local, is_replaying))
+		setup_pause();
+}
+
 static void connect_locally(struct setup *setup)
 {
 	struct connection *local = &setup->local;
@@ -91,13 +111,15 @@ static void connect_locally(struct setup *setup)
 		setup_fail("this command sets up the local server, but the connection options name another "
 				   "host\nHINT:  Omit --host, and unset PGHOST and PGSERVICE.");
 	local_use_database(setup, "postgres");
-	if (sql_try(local, "SELECT") == NULL && (!await_server(setup, 0) || sql_try(local, "SELECT") == NULL))
+	if (sql_try(local, "SELECT") == NULL &&
+		(!await_server(setup, now_ms() + SELF_RESTART_MS) || sql_try(local, "SELECT") == NULL))
 		setup_fail("could not connect to the local server: %s\nHINT:  Start PostgreSQL, and run this command "
 				   "with sudo or as the server's user. Use --port if it is not the default one.",
 				   local->nodes[0].trouble);
-	if (strcmp(sql_setting(local, "is_superuser"), "on") != 0)
+	if (strcmp(PQparameterStatus(local->server, "is_superuser"), "on") != 0)
 		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use --username.",
 				   PQuser(local->server));
+	await_recovery(setup);
 }
 
 /* PostgreSQL also reports an error for a setting that merely awaits a restart. */
@@ -183,18 +205,9 @@ void local_refuse_standby(struct setup *setup)
 			"this server is a standby\nHINT:  Run \"init\" on its primary, and \"join\" on empty servers.");
 }
 
-/* By default, a recovery pauses at its target.  Before that, the server may restart to raise a setting. */
+/* local_open() has waited for the recovery, so a server that has not ended it is paused at its target. */
 void local_plan_end_of_recovery(struct setup *setup)
 {
-	static const char is_replaying[] =
-		"SELECT CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state() <> 'paused' END";
-	const PGresult *row = sql_try(&setup->local, is_replaying);
-
-	if (first_value(row)[0] == 't')
-		remark("waiting for the recovery to reach its target");
-	for (; row != NULL ? first_value(row)[0] == 't' : await_server(setup, now_ms() + START_MS);
-		 row = sql_try(&setup->local, is_replaying))
-		setup_pause();
 	if (local_is_standby(setup))
 		plan_statement(setup, PROMOTE,
 					   keep_format("end the recovery, after the last commit at %s",
