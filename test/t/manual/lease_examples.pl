@@ -54,6 +54,8 @@ is($cluster->query(1, 'SELECT state, token > 0 FROM reports'), 'done|t', '... an
 prints(examples('recipes', 'Leader election'), qr/\d+/, 'a leader publishes its name');
 run_connected(examples('recipes', 'Service discovery'), 'a service registers');
 is($cluster->get(2, 'services/api/7'), '10.0.0.7:80', '... and other nodes see it');
+prints(examples('recipes', 'Expiring keys'), qr/\d+/, 'an expiring key is set');
+is($cluster->get(2, 'flags/sale'), 'on', '... and outlives the connection');
 prints(examples('recipes', 'Job queue'), qr/\d+\njobs\/1\n$succeeded\nt/, 'a job is queued, locked, finished and unlocked');
 is($cluster->get(2, 'jobs/1') . $cluster->get(2, 'results/1'), 'done', '... which replaces it with its result');
 
