@@ -41,6 +41,14 @@ refuses('an invalid network', 'invalid network', @init, '--clients', '10.0.0.0/8
 refuses('a certificate for another host', 'mismatch', @init, tls('misnamed'));
 refuses('a certificate without its key', 'together', @init, '--tls-cert', $files->file('node.crt'));
 
+my $standby = $cluster->node(3);
+$standby->set_standby_mode;
+$standby->set_recovery_mode;
+$standby->restart;
+refuses('a standby, although its recovery.signal never goes away', 'is a standby', 3, 'init', $file, $cluster->address(3));
+$standby->stop;
+$cluster->plain_server(3, @patient);
+
 my $data = $cluster->node(1)->data_dir;
 my $settings = slurp_file("$data/postgresql.conf");
 for (

@@ -23,6 +23,8 @@
 #define START_MS 15000
 /* A server that restarts itself is away for about a second. */
 #define SELF_RESTART_MS 3000
+/* A query that fails this often in a row, on a server that is up, has not merely met a restart. */
+#define RECOVERY_RETRIES 10
 
 /* ---------------------------------------------------------------- connecting */
 
@@ -81,21 +83,30 @@ static bool await_server(struct setup *setup, int64_t until)
 }
 
 /*
- * Waits until a restored server has ended its recovery, or has paused at its target.  Before that, it may restart at any moment to raise a
- * setting, so no other query is safe.
+ * If the data directory has this file, waits until an archive recovery has ended or has paused at its target.  The query fails when the
+ * server restarts or ends its recovery, so only its answer shows that the wait is over.
  */
-static void await_recovery(struct setup *setup)
+static void await_recovery(struct setup *setup, const char *file)
 {
 	static const char is_replaying[] =
 		"SELECT CASE WHEN pg_is_in_recovery() AND (pg_stat_file('recovery.signal', true)).size IS NOT NULL"
-		" THEN pg_get_wal_replay_pause_state() <> 'paused' END";
-	const PGresult *row = sql_try(&setup->local, is_replaying);
+		" AND (pg_stat_file($1, true)).size IS NOT NULL THEN pg_get_wal_replay_pause_state() <> 'paused' END";
+	bool has_remarked = false;
 
-	if (first_value(row)[0] == 't')
-		remark("waiting for the recovery to reach its target");
-	for (; row != NULL ? first_value(row)[0] == 't' : await_server(setup, now_ms() + START_MS);
-		 row = sql_try(&setup->local, is_replaying))
-		setup_pause();
+	for (int failures = 0;; setup_pause())
+	{
+		const PGresult *row = sql_run(&setup->local, failures < RECOVERY_RETRIES,
+									  (const char *const[]){is_replaying, file, NULL});
+
+		failures = row == NULL ? failures + 1 : 0;
+		if (row == NULL && !await_server(setup, now_ms() + START_MS))
+			setup_fail("the server has stopped\nHINT:  Its log says why. Start it, and repeat this command.");
+		if (row != NULL && first_value(row)[0] != 't')
+			return;
+		if (row != NULL && !has_remarked)
+			remark("waiting for the recovery to reach its target");
+		has_remarked |= row != NULL;
+	}
 }
 
 static void connect_locally(struct setup *setup)
@@ -119,7 +130,8 @@ static void connect_locally(struct setup *setup)
 	if (strcmp(PQparameterStatus(local->server, "is_superuser"), "on") != 0)
 		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use --username.",
 				   PQuser(local->server));
-	await_recovery(setup);
+	/* During its recovery, a restored node may restart at any moment to raise a setting, which would fail any other query. */
+	await_recovery(setup, RESTORED_FILE);
 }
 
 /* PostgreSQL also reports an error for a setting that merely awaits a restart. */
@@ -205,9 +217,10 @@ void local_refuse_standby(struct setup *setup)
 			"this server is a standby\nHINT:  Run \"init\" on its primary, and \"join\" on empty servers.");
 }
 
-/* local_open() has waited for the recovery, so a server that has not ended it is paused at its target. */
+/* By default, a recovery pauses at its target. */
 void local_plan_end_of_recovery(struct setup *setup)
 {
+	await_recovery(setup, "recovery.signal");
 	if (local_is_standby(setup))
 		plan_statement(setup, PROMOTE,
 					   keep_format("end the recovery, after the last commit at %s",
