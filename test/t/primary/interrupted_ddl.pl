@@ -36,16 +36,6 @@ sub interrupt
 	return $reader->ask('COMMIT');
 }
 
-# An adoption makes the secondary load a snapshot.  Unless replay succeeds before the next one, the log omits that one's reason as a
-# repetition, and its snapshot looks like a repair.
-sub await_adoption
-{
-	my ($table) = @_;
-	$cluster->wait_for("a copy of $table", sub { $cluster->try($secondary, "TABLE $table")->{ok} });
-	$cluster->query($primary, 'TRUNCATE stage');
-	return $cluster->wait_for('replay', sub { $cluster->try($secondary, 'TABLE stage')->{ok} });
-}
-
 subtest 'a writer that outlasts the index of its key' => sub {
 	$cluster->query($primary, 'CREATE TABLE w (a int NOT NULL, v int); CREATE UNIQUE INDEX w_key ON w (a); '
 		  . 'INSERT INTO w SELECT generate_series(1, 2000); CREATE TABLE stage ()');
@@ -96,7 +86,6 @@ $cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA s; CRE
 interrupt('s.t', 'ALTER TABLE s.t DETACH PARTITION s.t1 CONCURRENTLY');
 like($cluster->try($primary, "SELECT paxos_replicate('s', '')")->{err}, qr/being detached/, 'a half-detached partition is not adopted');
 ok($cluster->try($primary, "ALTER TABLE s.t DETACH PARTITION s.t1 FINALIZE; SELECT paxos_replicate('s', '')")->{ok}, '... and the hint works');
-await_adoption('s.t');
 
 subtest 'a concurrent detach that waits for an adoption' => sub {
 	$cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA r; CREATE TABLE r.t (a int) PARTITION BY LIST (a); '
@@ -108,7 +97,6 @@ subtest 'a concurrent detach that waits for an adoption' => sub {
 	$adopter->ask('COMMIT');
 	is($detacher->await->{state}, '40001', 'fails');
 	is($cluster->query($primary, 'TABLE r.t'), 1, '... and leaves the partition attached');
-	await_adoption('r.t');
 };
 
 subtest 'concurrent DDL that locks no plain table' => sub {

@@ -691,6 +691,9 @@ static long try_turn(void *state, bool has_new_settings)
 		return RETRY_FIRST_MS;
 	if ((error = worker_try(run_turn, worker)) == NULL)
 		return worker->sleep_ms;
+	/* An error after a snapshot is no repetition of the one that asked for it, and may be the reason for the next snapshot. */
+	if (pg_atomic_read_u32(&logical_board->loads) != worker->loads)
+		worker->errors = (struct log_limit){0};
 	worker->loads = pg_atomic_read_u32(&logical_board->loads);
 	worker->position = 0;
 	worker->knows_index = false;
