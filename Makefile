@@ -12,7 +12,7 @@ PLUGIN = src/serving/guard/paxoskv_login_guard
 
 # A regression test is any file in sql/ that is not an install or upgrade script (those have -- in their names).
 REGRESS = $(foreach file,$(sort $(wildcard sql/*.sql)),$(if $(findstring --,$(file)),,$(basename $(notdir $(file)))))
-REGRESS_OPTS = --inputdir=. --temp-config=test/regress.conf
+REGRESS_OPTS = --inputdir=. --temp-config=test/regress.conf --launcher=test/regress-launcher
 
 PG_CPPFLAGS = -Isrc -I$(includedir)
 # A server has the libraries of many extensions in one process: PostgreSQL finds in this one what is marked PGDLLEXPORT.
