@@ -41,12 +41,18 @@ refuses('an invalid network', 'invalid network', @init, '--clients', '10.0.0.0/8
 refuses('a certificate for another host', 'mismatch', @init, tls('misnamed'));
 refuses('a certificate without its key', 'together', @init, '--tls-cert', $files->file('node.crt'));
 
-my $standby = $cluster->node(3);
-$standby->set_standby_mode;
-$standby->set_recovery_mode;
-$standby->restart;
-refuses('a standby, although its recovery.signal never goes away', 'is a standby', 3, 'init', $file, $cluster->address(3));
-$standby->stop;
+# The last command runs after recovery.signal has been removed, like the checkpoint that ends a real recovery.
+my $restored = $cluster->node(3);
+my @adopt = (3, 'init', '--physical', $file, $cluster->address(3));
+$restored->append_conf('postgresql.conf', "restore_command = 'false'\nrecovery_end_command = 'sleep 3'");
+$restored->set_recovery_mode;
+$restored->restart;
+like($cluster->ctl(@adopt, '--dry-run'), qr/^0 /, 'a server that is ending its recovery is not taken for a standby');
+$restored->set_standby_mode;
+$restored->set_recovery_mode;
+$restored->restart;
+refuses('a standby that also has recovery.signal', 'is a standby', @adopt);
+$restored->stop;
 $cluster->plain_server(3, @patient);
 
 my $data = $cluster->node(1)->data_dir;

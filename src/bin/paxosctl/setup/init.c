@@ -135,7 +135,7 @@ static void check_mode(struct setup *setup, bool has_extension)
 	if (has_extension && is_physical(setup) && !local_runs_physical_mode(setup))
 		setup_fail("this server belongs to a cluster that is not in physical mode\n"
 				   "HINT:  First make it a plain server, with \"paxosctl leave --keep\".");
-	if (is_physical(setup) && local_has_file(setup, "recovery.signal"))
+	if (is_physical(setup) && local_is_at_recovery_target(setup))
 		local_plan_end_of_recovery(setup);
 	else if (!local_runs_physical_mode(setup))
 		local_refuse_standby(setup);

@@ -99,7 +99,7 @@ static void check_plain_server(struct setup *setup, const struct departure *depa
 {
 	if (departure->keeps && local_has_file(setup, RESTORED_FILE))
 		network_check_former_members(setup);
-	if (departure->keeps && local_has_file(setup, "recovery.signal"))
+	if (departure->keeps && local_is_at_recovery_target(setup))
 		local_plan_end_of_recovery(setup);
 	else if (departure->keeps && !departure->is_forced && local_is_standby(setup))
 		setup_fail("this server is a standby, so its data may be out of date\n"

@@ -83,20 +83,20 @@ static bool await_server(struct setup *setup, int64_t until)
 }
 
 /*
- * If the data directory has this file, waits until an archive recovery has ended or has paused at its target.  The query fails when the
- * server restarts or ends its recovery, so only its answer shows that the wait is over.
+ * Waits until an archive recovery has ended or has paused at its target.  Before that, a restored node may restart at any moment to raise a
+ * setting, so no other query is safe.  recovery.signal is no guide, because PostgreSQL removes it before the recovery's last checkpoint.
  */
-static void await_recovery(struct setup *setup, const char *file)
+static void await_recovery(struct setup *setup)
 {
-	static const char is_replaying[] =
-		"SELECT CASE WHEN pg_is_in_recovery() AND (pg_stat_file('recovery.signal', true)).size IS NOT NULL"
-		" AND (pg_stat_file($1, true)).size IS NOT NULL THEN pg_get_wal_replay_pause_state() <> 'paused' END";
+	static const char *const is_replaying[] = {
+		"SELECT CASE WHEN pg_is_in_recovery() AND (pg_stat_file('standby.signal', true)).size IS NULL"
+		" THEN pg_get_wal_replay_pause_state() <> 'paused' END",
+		NULL};
 	bool has_remarked = false;
 
 	for (int failures = 0;; setup_pause())
 	{
-		const PGresult *row = sql_run(&setup->local, failures < RECOVERY_RETRIES,
-									  (const char *const[]){is_replaying, file, NULL});
+		const PGresult *row = sql_run(&setup->local, failures < RECOVERY_RETRIES, is_replaying);
 
 		failures = row == NULL ? failures + 1 : 0;
 		if (row == NULL && !await_server(setup, now_ms() + START_MS))
@@ -130,8 +130,7 @@ static void connect_locally(struct setup *setup)
 	if (strcmp(PQparameterStatus(local->server, "is_superuser"), "on") != 0)
 		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use --username.",
 				   PQuser(local->server));
-	/* During its recovery, a restored node may restart at any moment to raise a setting, which would fail any other query. */
-	await_recovery(setup, RESTORED_FILE);
+	await_recovery(setup);
 }
 
 /* PostgreSQL also reports an error for a setting that merely awaits a restart. */
@@ -217,14 +216,18 @@ void local_refuse_standby(struct setup *setup)
 			"this server is a standby\nHINT:  Run \"init\" on its primary, and \"join\" on empty servers.");
 }
 
-/* By default, a recovery pauses at its target. */
+/* local_open() has waited for the recovery, so a server that is still in it has paused.  With both signal files, a server is a standby. */
+bool local_is_at_recovery_target(struct setup *setup)
+{
+	return local_has_file(setup, "recovery.signal") && !local_has_file(setup, "standby.signal") &&
+		   local_is_standby(setup);
+}
+
 void local_plan_end_of_recovery(struct setup *setup)
 {
-	await_recovery(setup, "recovery.signal");
-	if (local_is_standby(setup))
-		plan_statement(setup, PROMOTE,
-					   keep_format("end the recovery, after the last commit at %s",
-								   sql_value(&setup->local, "SELECT pg_last_xact_replay_timestamp()")));
+	plan_statement(setup, PROMOTE,
+				   keep_format("end the recovery, after the last commit at %s",
+							   sql_value(&setup->local, "SELECT pg_last_xact_replay_timestamp()")));
 }
 
 bool local_has_extension(struct setup *setup)

@@ -172,7 +172,7 @@ const char *sql_read_file(struct connection *connection, const char *path);
 const char *sql_password(struct connection *connection, const char *password);
 
 /* server.c */
-/* Connects to the local server, and checks that it can be set up.  Root acts as the server's user from here on. */
+/* Connects to the local server, waits for an archive recovery, and checks that the server can be set up.  Root then acts as the server's user. */
 void local_open(struct setup *setup);
 /* Switches between the server's user and the one that has run paxosctl. */
 void local_act_as_caller(bool as_caller);
@@ -186,7 +186,7 @@ bool local_is_preloaded(struct setup *setup);
 bool local_runs_physical_mode(struct setup *setup);
 bool local_is_standby(struct setup *setup);
 void local_refuse_standby(struct setup *setup);
-/* Waits until an archive recovery has reached its target, and plans the promotion. */
+bool local_is_at_recovery_target(struct setup *setup);
 void local_plan_end_of_recovery(struct setup *setup);
 /* Describes an object of the current database that a new one would not have, or returns "". */
 const char *local_find_object(struct setup *setup);
