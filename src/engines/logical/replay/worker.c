@@ -202,6 +202,14 @@ static void exit_if_settings_changed(ReplayWorker *worker)
 	worker->knows_settings = true;
 }
 
+/* The first error after a snapshot is always logged, because it may be the reason for the next snapshot. */
+static void note_loads(ReplayWorker *worker, uint32 loads)
+{
+	if (loads != worker->loads)
+		worker->errors = (struct log_limit){0};
+	worker->loads = loads;
+}
+
 /* Takes the lock that excludes the snapshot loader. */
 static void begin_transaction(ReplayWorker *worker, const char *activity)
 {
@@ -222,7 +230,7 @@ static void begin_transaction(ReplayWorker *worker, const char *activity)
 	if (loads != worker->loads || !worker->knows_index)
 		index_build_publish();
 	worker->knows_index = true;
-	worker->loads = loads;
+	note_loads(worker, loads);
 }
 
 /* DDL ends its batch, because a new enum label cannot be used before it is committed.  Returns whether the queue is drained. */
@@ -691,10 +699,7 @@ static long try_turn(void *state, bool has_new_settings)
 		return RETRY_FIRST_MS;
 	if ((error = worker_try(run_turn, worker)) == NULL)
 		return worker->sleep_ms;
-	/* An error after a snapshot is no repetition of the one that asked for it, and may be the reason for the next snapshot. */
-	if (pg_atomic_read_u32(&logical_board->loads) != worker->loads)
-		worker->errors = (struct log_limit){0};
-	worker->loads = pg_atomic_read_u32(&logical_board->loads);
+	note_loads(worker, pg_atomic_read_u32(&logical_board->loads));
 	worker->position = 0;
 	worker->knows_index = false;
 	handle_error(worker, error);
