@@ -116,6 +116,23 @@ $cluster->start($next);
 insert();
 recovers('two failovers without a checkpoint', $old);
 
+# A primary drops a table and crashes before its first checkpoint.  Its predecessor has changed that table without full-page images, as any
+# primary does that is promoted during a restartpoint, so replay meets missing pages.
+$cluster->change('CHECKPOINT');
+my @successors = $cluster->standbys;
+$cluster->query($_, 'CHECKPOINT') for @successors;
+$cluster->change('CREATE TABLE short_lived AS SELECT generate_series(1, 1000) AS n; CHECKPOINT');
+$cluster->query($successors[1], 'CHECKPOINT');
+my @checkpointers = map { $cluster->query($_, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'") } @successors;
+$cluster->freeze_asleep($successors[$_], $checkpointers[$_]) for 0, 1;
+$cluster->transfer($successors[0]);
+$cluster->change('UPDATE short_lived SET n = 0');
+$cluster->resume($successors[0]);
+$cluster->transfer($successors[1]);
+is($cluster->change('DROP TABLE short_lived'), $successors[1], 'a primary without a checkpoint drops a table');
+$cluster->kill($successors[1]);
+recovers('its crash', $successors[1]);
+
 # A database is dropped between the promotion and the rewind (pg_rewind #33), and each side of the fork creates another.
 $old = $cluster->change('CREATE DATABASE dropped');
 $cluster->query($cluster->diverge('CREATE DATABASE lost'), 'DROP DATABASE dropped; CREATE DATABASE added');
