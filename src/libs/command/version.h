@@ -9,14 +9,14 @@
 
 #include <stdint.h>
 
-#define VERSION_CURRENT 6u
+#define VERSION_CURRENT 7u
 /* The oldest version that can run beside this one. */
 #define VERSION_OLDEST 5u
 #define VERSION_PREFIX "version/"
 
 /*
  * Release 0.5.0 announces no version, but one bit for each of its features, and requires those bits of its peers.  They can be deleted
- * in 0.7.0, once this release is the oldest peer.
+ * in 0.8.0, once 0.5.0 is no longer a peer.
  */
 #define FEATURES_OF_VERSION_5 UINT64_C(0x73DD)
 #define FEATURE_VERSION(version) ((uint64_t) (version) << 48)
