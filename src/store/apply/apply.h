@@ -59,6 +59,7 @@ typedef struct ApplyState
 	uint64 definition; /* slot of the newest definition in schema "replicated"; 0: none.  Its table has it */
 	uint64 policy_generation; /* of the cache in policy.c that fits this state, or 0; not stored */
 	uint64 shards_generation; /* likewise for shards.c */
+	int64 history_bytes;      /* of the records that are not committed yet; not stored */
 	uint64 revision_offset;   /* N12; a row has it */
 } ApplyState;
 

@@ -10,7 +10,6 @@
 #include "store/apply/deleted_keys.h"
 #include "store/apply/history.h"
 #include "store/apply/policy.h"
-#include "store/shared/shmem.h"
 
 static List *histories_of(const struct operation *operation)
 {
@@ -42,8 +41,7 @@ static void record(Fold *fold, const ApplyEntry *entry, const struct entry_heade
 									.value = put.value,
 									.value_length = put.value_length,
 									.written_at_us = change.changed_at_us});
-	(void) pg_atomic_fetch_add_u64(&paxos_shared->policy.history_bytes,
-								   (int64) put.key_length + put.value_length);
+	fold->state->history_bytes += (int64) put.key_length + put.value_length;
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(memory);
 }

@@ -102,6 +102,7 @@ static int apply_in_transaction(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		apply->recoveries = recoveries_read();
 	}
 	PopActiveSnapshot();
+	injection_point("batch_uncommitted");
 	worker_end_transaction();
 	state->stored = true;
 	return n_results;
@@ -172,6 +173,9 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	MemoryContextSwitchTo(context);
 	if (outcome != BATCH_DONE)
 		return outcome;
+	/* Trimming assumes that it can see the records that this counts, so it must follow the commit. */
+	(void) pg_atomic_fetch_add_u64(&paxos_shared->policy.history_bytes, state.history_bytes);
+	state.history_bytes = 0;
 	first = !apply->state.stored;
 	apply->state = state;
 	flush_note(state.applied);

@@ -19,6 +19,7 @@
 #include "store/shards/rules/moves.h"
 #include "store/shards/state/state.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 
 #define DELETES_PER_COMMAND 1000
 #define RECORDS_PER_TURN 10000
@@ -81,13 +82,14 @@ static void read_limits(Pass *pass, const KeptHistory *kept)
 		pass->max_bytes = Min(pass->max_bytes, quota_bytes);
 }
 
-static void begin_pass(const List *histories, int history, int64 least_cutoff_us)
+/* The caller must have read "recorded" before the snapshot of the pass's first turn, or it could include records that the pass misses. */
+static void begin_pass(const List *histories, int history, int64 least_cutoff_us, uint64 recorded)
 {
 	Pass *pass = &trim.pass;
 
 	*pass = (Pass){.history = history,
 				   .begun_us = GetCurrentTimestamp() + UNIX_EPOCH_US,
-				   .begun_bytes = recorded_bytes()};
+				   .begun_bytes = recorded};
 	read_limits(pass, list_nth(histories, history));
 	pass->cutoff_us = Max(pass->begun_us - pass->retention_us, least_cutoff_us);
 	pass->oldest_us = pass->begun_us;
@@ -117,7 +119,7 @@ static void end_pass(const List *histories)
 	{
 		while (n_fitting > 0 && cutoff_of_class(pass, n_fitting) <= pass->cutoff_us)
 			n_fitting--;
-		begin_pass(histories, pass->history, cutoff_of_class(pass, n_fitting));
+		begin_pass(histories, pass->history, cutoff_of_class(pass, n_fitting), recorded_bytes());
 		return;
 	}
 	trim.schedules[pass->history % HISTORIES_MAX] = (Schedule){
@@ -181,7 +183,7 @@ static bool is_importing(void)
 }
 
 /* Returns the history to work on, or NULL. */
-static const KeptHistory *choose_history(const List *histories)
+static const KeptHistory *choose_history(const List *histories, uint64 recorded)
 {
 	int64 now_us = GetCurrentTimestamp() + UNIX_EPOCH_US;
 	uint64 revision;
@@ -202,14 +204,15 @@ static const KeptHistory *choose_history(const List *histories)
 		int history = (trim.pass.history + i) % list_length(histories);
 		const Schedule *schedule = &trim.schedules[history % HISTORIES_MAX];
 
-		if (now_us >= schedule->at_us || recorded_bytes() >= schedule->at_bytes)
-			begin_pass(histories, history, 0);
+		if (now_us >= schedule->at_us || recorded >= schedule->at_bytes)
+			begin_pass(histories, history, 0, recorded);
 	}
 	return trim.has_pass ? list_nth(histories, trim.pass.history) : NULL;
 }
 
 bool history_trim(void)
 {
+	uint64 recorded = recorded_bytes();
 	struct operation *operations;
 	const KeptHistory *kept;
 	char revision[PRECONDITION_NUMBER_BYTES];
@@ -223,9 +226,10 @@ bool history_trim(void)
 		return false;
 	table = shard_begin_snapshot();
 	histories = history_kept(NULL, GetActiveSnapshot(), CurrentMemoryContext);
-	if ((kept = choose_history(histories)) == NULL)
+	if ((kept = choose_history(histories, recorded)) == NULL)
 	{
 		shard_end_snapshot(table);
+		injection_point("no_history_due");
 		trim.idle_until_ms = clock_ms() + IDLE_MS;
 		return false;
 	}

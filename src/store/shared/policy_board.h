@@ -22,7 +22,7 @@ typedef struct PolicyBoard
 {
 	/* A PolicyUse.  Whichever worker writes the table leaves POLICY_ABSENT before it commits a policy. */
 	pg_atomic_uint32 use;
-	/* The size of the records of history that apply has written since the server started. */
+	/* The size of the records of history that apply has committed since the server started. */
 	pg_atomic_uint64 history_bytes;
 	/* Written by apply, and only ever raised (X7). */
 	pg_atomic_uint32 cluster_version;

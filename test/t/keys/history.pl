@@ -6,6 +6,7 @@ use warnings;
 use PaxosKV::Cluster;
 use PaxosKV::Ctl;
 use PaxosKV::Shards;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $store = PaxosKV::Shards->new(shards => 2, nodes => { a => 3 }, join => 0);
@@ -49,6 +50,22 @@ subtest 'the size' => sub {
 			'150|0', "$partition: the newest versions remain, without a gap");
 	}
 	is($cluster->query($id, $changes), $expected, 'other histories are left alone');
+};
+
+subtest 'a history is trimmed after a write that was slow to commit' => sub {
+	my $alone = PaxosKV::Cluster->new(nodes => 1);
+	my $writer = $alone->patient_client(1);
+	my $write = "SELECT paxos_batch(ARRAY(SELECT generate_series(1, 100)::text), array_fill(repeat('x', 1000), '{100}'), 'slow')";
+	$alone->query(1, "$write; SELECT paxos_keep_history('', '1 day', 'slow', max_bytes => 50000)");
+	$alone->suspend_at(1, 'batch_uncommitted');
+	$writer->send($write);
+	$alone->wait_until_suspended(1);
+	$alone->suspend_at(1, 'batch_uncommitted, no_history_due');
+	$alone->wait_for('trimming to find no work', sub { slurp_file($alone->node(1)->logfile) =~ /suspended at step "no_history_due"/ });
+	$alone->resume(1);
+	like(($alone->answers_of($writer))[0]->{value}, qr/^\d+$/, 'the write commits');
+	$alone->comes_to_show(1, 'SELECT (' . sprintf($bytes, 'slow') . ') <= 55000', 't', 'the history shrinks without another write');
+	$alone->stop(1);
 };
 
 subtest 'copies' => sub {
