@@ -41,6 +41,16 @@ static inline bool operation_raises_version(const struct operation *operation)
 	return is_own_key_with_prefix(operation, VERSION_PREFIX) && operation->kind == OPERATION_PUT;
 }
 
+/* Returns the number in the key of such an operation. */
+static inline uint32_t operation_raised_version(const struct operation *put)
+{
+	uint32_t version = 0;
+
+	for (uint32_t i = sizeof(VERSION_PREFIX) - 1; i < put->key_length; i++)
+		version = 10 * version + (uint32_t) (put->key[i] - '0');
+	return version;
+}
+
 static inline bool operation_changes_policy(const struct operation *operation)
 {
 	return operation_type(operation)->writes && is_own_key_with_prefix(operation, POLICY_PREFIX);

@@ -12,6 +12,8 @@
 #define VERSION_CURRENT 7u
 /* The oldest version that can run beside this one. */
 #define VERSION_OLDEST 5u
+/* From this version on, the standbys of physical mode keep the cluster version with their control state. */
+#define VERSION_ON_STANDBYS 7u
 #define VERSION_PREFIX "version/"
 
 /*

@@ -303,7 +303,7 @@ static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_h
 					   const struct operation *operation)
 {
 	if (operation_raises_version(operation))
-		policy_note_version(operation);
+		shmem_raise_cluster_version(operation_raised_version(operation));
 	if (operation_changes_policy(operation))
 	{
 		fold->policy_changed = true;

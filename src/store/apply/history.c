@@ -117,10 +117,10 @@ void history_purge(Fold *fold, const ApplyEntry *entry, const struct operation *
 		delete_rows(fold, entry, history_records_range(&keys));
 }
 
-/* X7: a node of 0.5.0 can get the row as a copy from another shard, and would record nothing. */
+/* X7: a node of 0.5.0 can get the row as a copy from another shard, and would record nothing.  Any version key excludes such nodes. */
 static bool do_all_nodes_record(void)
 {
-	return policy_has_row(VERSION_PREFIX "6");
+	return policy_partitions(VERSION_PREFIX, 1) != NIL;
 }
 
 /* If two calls have raced past the check for overlapping prefixes, the later one replaces the other's history. */

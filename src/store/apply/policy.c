@@ -57,23 +57,6 @@ static void empty_cache(void)
 								   HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
 }
 
-/* X7: a node that is older than the cluster must not apply any further command. */
-static void note_version(const char *number)
-{
-	uint32 version = (uint32) atoi(number);
-
-	if (version > VERSION_CURRENT)
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("the cluster requires paxoskv 0.%u.0 or later", version),
-						errhint("Upgrade paxoskv on this node.")));
-	pg_atomic_write_u32(&paxos_shared->policy.cluster_version, Max(shmem_cluster_version(), version));
-}
-
-void policy_note_version(const struct operation *put)
-{
-	note_version(pnstrdup(put->key, put->key_length) + strlen(VERSION_PREFIX));
-}
-
 void policy_load(ApplyState *state)
 {
 	ListCell *cell;
@@ -83,7 +66,7 @@ void policy_load(ApplyState *state)
 		return;
 	empty_cache();
 	foreach (cell, policy_partitions(VERSION_PREFIX, 0))
-		note_version(lfirst(cell));
+		shmem_raise_cluster_version((uint32) atoi(lfirst(cell)));
 	cache.is_in_use = policy_exists();
 	if (cache.is_in_use)
 	{

@@ -33,8 +33,6 @@ typedef struct PartitionPolicy
 extern void policy_load(ApplyState *state);
 /* Must be called before the commit of a batch that has changed the policy. */
 extern void policy_note_change(ApplyState *state);
-/* Tells the other processes of the cluster version that this put records.  Raises an error if this node is older. */
-extern void policy_note_version(const struct operation *put);
 
 extern bool policy_is_in_use(void);
 extern PartitionPolicy *policy_of_partition(const char *partition, uint32 length);

@@ -4,6 +4,8 @@
  * The *base* is the control state as of a slot whose rows every future primary will have.  Only a base is ever saved, or sent to a node that
  * is behind, and the log is trimmed only through the saved one.  So whichever node becomes the primary finds in its log all the entries
  * that its tables lack.
+ *
+ * A standby applies nothing, so the cluster version (X7) is folded here too, and follows the control state in a base.
  */
 #include "postgres.h"
 
@@ -14,6 +16,8 @@
 #include "utils/timestamp.h"
 
 #include "base/bytes.h"
+#include "base/crc32c.h"
+#include "libs/command/policy.h"
 #include "store/consensus/consensus.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -22,6 +26,9 @@
 /* A request for a base is this, and then the oldest slot that is of use. */
 #define REQUEST_MAGIC "PXVKBASE"
 #define REQUEST_BYTES 16
+/* A base ends with the cluster version, its CRC and this, unless release 0.6.0 may still have to read it. */
+#define TRAILER_MAGIC "PXVKVERS"
+#define TRAILER_BYTES 16
 #define FETCH_RETRY_MS 250
 #define STREAM_TIMEOUT_MS 5000
 #define COMMAND_BYTES_MAX 2048
@@ -30,7 +37,7 @@ typedef struct Copy
 {
 	uint64 slot;
 	uint32 length; /* 0 if there is none */
-	uint8 bytes[CONTROLLER_BYTES_MAX];
+	uint8 bytes[CONTROLLER_BYTES_MAX + TRAILER_BYTES];
 } Copy;
 
 struct ControlHost
@@ -50,6 +57,37 @@ struct ControlHost
 	uint64 fetch_due_ms;
 	uint32 n_fetches;
 };
+
+/* ---------------------------------------------------------------- the format */
+
+static void encode(Copy *copy, uint64 slot)
+{
+	uint32 version = shmem_cluster_version();
+	uint8 *trailer;
+
+	copy->slot = slot;
+	copy->length = controller->encode(copy->bytes);
+	if (version < VERSION_ON_STANDBYS)
+		return;
+	trailer = copy->bytes + copy->length;
+	put_u32(trailer, version);
+	put_u32(trailer + 4, crc32c(0, trailer, 4));
+	memcpy(trailer + 8, TRAILER_MAGIC, strlen(TRAILER_MAGIC));
+	copy->length += TRAILER_BYTES;
+}
+
+/* Replaces the folded state.  Returns false if the bytes are not a base. */
+static bool decode(const uint8 *bytes, uint32 length, uint64 *slot, struct paxos_config *config)
+{
+	const uint8 *trailer = bytes + length - Min(length, TRAILER_BYTES);
+
+	if (length < TRAILER_BYTES || memcmp(trailer + 8, TRAILER_MAGIC, strlen(TRAILER_MAGIC)) != 0)
+		return controller->decode(bytes, length, slot, config);
+	if (get_u32(trailer + 4) != crc32c(0, trailer, 4))
+		return false;
+	shmem_raise_cluster_version(get_u32(trailer));
+	return controller->decode(bytes, length - TRAILER_BYTES, slot, config);
+}
 
 /* ---------------------------------------------------------------- the file */
 
@@ -94,7 +132,7 @@ static void load(ConsensusWorker *consensus)
 	if (file < 0 || (length = read(file, host->base.bytes, sizeof(host->base.bytes))) < 0)
 		ereport(FATAL, (errcode_for_file_access(), errmsg("could not read file \"%s\": %m", path)));
 	(void) close(file);
-	if (!controller->decode(host->base.bytes, (uint32) length, &host->base.slot, &host->saved_config))
+	if (!decode(host->base.bytes, (uint32) length, &host->base.slot, &host->saved_config))
 	{
 		ereport(LOG, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("file \"%s\" is corrupt", path),
 					  errdetail("It is fetched from another node automatically.")));
@@ -127,8 +165,8 @@ void control_begin(ConsensusWorker *consensus, const struct paxos_config *config
 	if (base->length != 0 || config->epoch != 1)
 		return;
 	controller->begin(config);
-	consensus->control->folded = base->slot = config->base.slot;
-	base->length = controller->encode(base->bytes);
+	consensus->control->folded = config->base.slot;
+	encode(base, config->base.slot);
 	if (!save(consensus, base))
 		proc_exit(1);
 }
@@ -156,8 +194,20 @@ static void advance_base(struct ControlHost *host, uint64 durable_slot)
 		return;
 	if (host->pending.length != 0)
 		host->base = host->pending;
-	host->pending.slot = host->folded;
-	host->pending.length = controller->encode(host->pending.bytes);
+	encode(&host->pending, host->folded);
+}
+
+/* The command that raises the version has no other operation. */
+static void fold_version(const struct paxos_entry *entry)
+{
+	struct entry_header header;
+	struct command_reader reader;
+	struct operation put;
+
+	if (entry_decode_header(entry, &header) && header.kind == ENTRY_COMMAND &&
+		command_open(&reader, entry) == DECODE_OK && command_next(&reader, &put) == DECODE_OK &&
+		operation_raises_version(&put))
+		shmem_raise_cluster_version(operation_raised_version(&put));
 }
 
 static void fold(ConsensusWorker *consensus)
@@ -176,6 +226,7 @@ static void fold(ConsensusWorker *consensus)
 
 		if (plog_read(consensus->log, host->folded + 1, &entry, &error) != PLOG_OK)
 			consensus_log_failed(consensus, &error);
+		fold_version(&entry);
 		controller->fold(++host->folded, &entry);
 		plog_release_reads(consensus->log);
 	}
@@ -261,7 +312,7 @@ pg_noreturn static void install(ConsensusWorker *consensus, const uint8 *bytes, 
 	struct paxos_config config;
 	struct plog_error error;
 
-	if (length > sizeof(copy->bytes) || !controller->decode(bytes, length, &copy->slot, &config) ||
+	if (length > sizeof(copy->bytes) || !decode(bytes, length, &copy->slot, &config) ||
 		!paxos_id_equal(&config.cluster_id, &consensus->config.cluster_id))
 		ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION),
 						errmsg("paxoskv received an invalid control state from another node"),

@@ -148,8 +148,21 @@ static bool members_were_upgraded(void)
 	return some_were_older && all_are_current;
 }
 
+/* Standbys learn the version only from the log, and a cluster that begins with restored tables has no such entry yet. */
+static void announce_to_standbys(void)
+{
+	static uint32 announced = VERSION_ON_STANDBYS - 1;
+	uint32 version = shmem_cluster_version();
+
+	if (version > announced)
+		record(psprintf(VERSION_PREFIX "%u", version));
+	announced = Max(announced, version);
+}
+
 void raise_cluster_version_after_upgrade(void)
 {
+	if (paxoskv_physical)
+		announce_to_standbys();
 	if (shmem_cluster_version() < VERSION_CURRENT && members_were_upgraded() &&
 		has_extension_of(VERSION_CURRENT))
 		require_cluster_version(VERSION_CURRENT, "this version");

@@ -24,7 +24,7 @@ typedef struct PolicyBoard
 	pg_atomic_uint32 use;
 	/* The size of the records of history that apply has committed since the server started. */
 	pg_atomic_uint64 history_bytes;
-	/* Written by apply, and only ever raised (X7). */
+	/* Written by apply and, in physical mode, by the consensus worker.  It is only ever raised (X7). */
 	pg_atomic_uint32 cluster_version;
 	/* Written by the consensus worker: no entry that apply has yet to apply, through this slot, changes the policy (V6). */
 	pg_atomic_uint64 unchanged_through;

@@ -463,3 +463,16 @@ bool shmem_too_many_fatal_exits(char *why, size_t size)
 	LWLockRelease(shared->status_lock);
 	return oldest != 0 && !TimestampDifferenceExceeds(oldest, GetCurrentTimestamp(), 10 * 60 * 1000);
 }
+
+void shmem_raise_cluster_version(uint32 version)
+{
+	uint32 known = shmem_cluster_version();
+
+	if (version > VERSION_CURRENT)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("the cluster requires paxoskv 0.%u.0 or later", version),
+						errhint("Upgrade paxoskv on this node.")));
+	while (known < version)
+		if (pg_atomic_compare_exchange_u32(&paxos_shared->policy.cluster_version, &known, version))
+			break;
+}

@@ -331,6 +331,9 @@ static inline uint32 shmem_cluster_version(void)
 	return pg_atomic_read_u32(&paxos_shared->policy.cluster_version);
 }
 
+/* X7: fails if this node is older than that, because it must not act on any further command. */
+extern void shmem_raise_cluster_version(uint32 version);
+
 static inline PolicyUse shmem_policy_use(void)
 {
 	return paxos_shared != NULL ? (PolicyUse) pg_atomic_read_u32(&paxos_shared->policy.use) : POLICY_UNKNOWN;

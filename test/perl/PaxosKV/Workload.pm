@@ -3,7 +3,7 @@ package PaxosKV::Workload;
 # An application that uses keys, a lock and tables through all three nodes, as the relayed role "app".  Its clients are separate
 # processes, so they keep working while the test waits for a restart.  Each checks every result against its previous one.
 #
-#   my $workload = PaxosKV::Workload->new($cluster);    # a PaxosKV::Primary
+#   my $workload = PaxosKV::Workload->new($cluster);    # a PaxosKV::Primary or PaxosKV::Physical
 #   $workload->start;
 #   ... restart nodes, and call $workload->migrate ...
 #   $workload->stop_and_check;
@@ -92,7 +92,8 @@ sub start
 	my ($self) = @_;
 	my $cluster = $self->{cluster};
 	$cluster->query($cluster->primary, 'GRANT paxoskv_writer, paxoskv_locker TO app');
-	$cluster->as_app(<<'SQL');
+	$cluster->query($cluster->primary, <<'SQL');
+SET SESSION AUTHORIZATION app;
 CREATE TABLE accounts (id int PRIMARY KEY, balance int);
 INSERT INTO accounts SELECT generate_series(1, 1000), 0;
 CREATE TABLE jobs (id bigserial PRIMARY KEY, client text UNIQUE);
@@ -147,7 +148,7 @@ sub stop_and_check
 	{
 		is(join(' ', grep { $_ ne 'ok' } map { $_->[0] } $self->operations($kind)), '', "no $kind operation was lost or repeated");
 	}
-	return is($self->{cluster}->as_app('SELECT sum(balance) FROM accounts'), 0, 'the balances add up');
+	return is($self->{cluster}->query($self->{cluster}->primary, 'SELECT sum(balance) FROM accounts'), 0, 'the balances add up');
 }
 
 1;

@@ -115,6 +115,8 @@ for my $i (0, 1)
 	is($waiters[1]->await(0.2), undef, '... while the next one waits') if $i == 0;
 	$cluster->ask($waiters[$i], q{SELECT paxos_unlock('queue')});
 }
+$cluster->query(1, q{SELECT paxos_keep_history('', '1 day'); SELECT paxos_put('pear', 'ripe')});
+is($cluster->query(1, q{SELECT value FROM paxos_history('pear')}), 'ripe', 'a history is recorded although the cluster has skipped version 6');
 $cluster->query(1, q{SELECT paxos_clear_all(current_setting('paxoskv.cluster_name'))});
 is($cluster->query(1, "SELECT epoch FROM paxos_status(); $versions"), "1\nversion/7", '... and paxos_clear_all() keeps it');
 $cluster->discard;
