@@ -219,6 +219,49 @@ static bool has_verdict(const PGresult *rows, const char *verdict)
 	return PQntuples(rows) > 0 && strcmp(PQgetvalue(rows, 0, 0), verdict) == 0;
 }
 
+/* Returns "" for a column that the rows lack. */
+static const char *value_of(const PGresult *rows, int row, const char *name)
+{
+	return PQfnumber(rows, name) < 0 ? "" : PQgetvalue(rows, row, PQfnumber(rows, name));
+}
+
+/* Describes two rows of paxos_status() that belong to different clusters, other than shards, or returns NULL.  The caller frees it. */
+static char *find_second_cluster(const PGresult *all)
+{
+	for (int i = 0; i < PQntuples(all); i++)
+		for (int j = 0; j < i; j++)
+		{
+			const char *one = value_of(all, j, "cluster_id");
+			const char *other = value_of(all, i, "cluster_id");
+
+			if (one[0] != '\0' && other[0] != '\0' && strcmp(one, other) != 0 &&
+				strcmp(value_of(all, i, "shard"), value_of(all, j, "shard")) == 0)
+				return format_text("The hosts belong to different clusters: node %s has the cluster ID %s, "
+								   "but node %s has %s.",
+								   value_of(all, j, "node_id"), one, value_of(all, i, "node_id"), other);
+		}
+	return NULL;
+}
+
+/* No node can report this, because the clusters do not hear each other.  Takes over the problem. */
+static void add_second_cluster(PGresult *rows, char *problem)
+{
+	char *verdict = format_text("%s", has_verdict(rows, "healthy") ? "degraded" : PQgetvalue(rows, 0, 0));
+	char *values[] = {verdict, NULL, "cluster", problem,
+					  "Applications that list these hosts can write to both. Stop the servers of the "
+					  "outdated cluster, and join them to the other one."};
+	int row = PQgetisnull(rows, 0, PQfnumber(rows, "problem")) ? 0 : PQntuples(rows);
+
+	for (int column = 0; column < PQnfields(rows) && column < (int) (sizeof values / sizeof *values);
+		 column++)
+		PQsetvalue(rows, row, column, values[column],
+				   values[column] != NULL ? (int) strlen(values[column]) : -1);
+	for (int i = 0; i < row; i++)
+		PQsetvalue(rows, i, 0, verdict, (int) strlen(verdict));
+	free(verdict);
+	free(problem);
+}
+
 /*
  * A node that is cut off cannot tell whether the others are serving, so "degraded" overrides its "unavailable".  "healthy" overrides
  * nothing, because some faults show only on the node that has them, such as a wrong password for another shard.
@@ -229,16 +272,21 @@ enum exit_status run_health(struct session *session, const struct arguments *arg
 	struct connection *connection = &session->connection;
 	enum exit_status status;
 	PGresult *best = NULL;
+	PGresult *all = NULL;
+	char *problem;
 
 	connection_avoid_relay(connection, true);
-	for (int i = 0; i < connection->n_nodes && !has_verdict(best, "degraded"); i++)
+	for (int i = 0; i < connection->n_nodes; i++)
 	{
 		PGresult *rows;
+		PGresult *row;
 
 		connection_pin(connection, i);
 		if ((rows = request(session, arguments, &health, &status)) == NULL)
 			continue;
-		if (best != NULL && has_verdict(rows, "healthy"))
+		if (connection->n_nodes > 1 && (row = read_status(session, arguments, &status)) != NULL)
+			all = combine(all, row);
+		if (best != NULL && (has_verdict(rows, "healthy") || has_verdict(best, "degraded")))
 		{
 			PQclear(rows);
 			continue;
@@ -246,6 +294,9 @@ enum exit_status run_health(struct session *session, const struct arguments *arg
 		PQclear(best);
 		best = rows;
 	}
+	if ((problem = find_second_cluster(all)) != NULL)
+		add_second_cluster(best, problem);
+	PQclear(all);
 	if (best != NULL)
 		print_table(arguments, connection, best);
 	connection_pin(connection, -1);

@@ -78,7 +78,7 @@ sub footprint
 {
 	my ($self, $id) = @_;
 	my $data = $self->node($id)->data_dir;
-	return join "\n", (map { PostgreSQL::Test::Utils::slurp_file($_) } glob "$data/*.conf $data/paxoskv_credentials/*"),
+	return join "\n", (map { PostgreSQL::Test::Utils::slurp_file($_) } grep { -f } glob "$data/*.conf $data/paxoskv_credentials/{,*/}*"),
 	  $self->query($id, 'SELECT pg_postmaster_start_time(), ARRAY(SELECT datname FROM pg_database), ARRAY(SELECT a FROM pg_authid AS a)');
 }
 

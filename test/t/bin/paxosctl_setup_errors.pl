@@ -178,7 +178,7 @@ $cluster->comes_to_show(1, "SELECT detail ~ 'paxos_replace_node' FROM paxos_stat
 $successor->adjust_conf('paxoskv.conf', 'paxoskv.join', undef);
 like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 .*restart PostgreSQL/s, '... until that setting is removed');
 like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 .*credentials of an earlier cluster/s, 'reusing its credentials gets a warning');
-unlink glob $successor->data_dir . '/paxoskv_credentials/*';
+unlink glob $successor->data_dir . '/paxoskv_credentials/{,*/}*';
 PaxosKV::Cluster::write_lines($successor->data_dir . '/postgresql.conf', grep { !/added by paxosctl/ } split /\n/, slurp_file("$data/postgresql.conf"));
 like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 (?!.*earlier cluster).*write these files in \S+ password secret/s, '... whose hint works');
 $cluster->stop(1);
@@ -217,7 +217,7 @@ like($other->ctl(1, 'restore', $backup), qr/^0 /, 'a backup can be restored into
 
 $other->query(1, "ALTER ROLE paxoskv_dba PASSWORD 'changed'");
 like($other->set_up(1, 'init', '-y'), qr/^2 .*Write the current password into/s, 'no join file is written with an outdated password');
-PaxosKV::Cluster::write_lines($other->node(1)->data_dir . '/paxoskv_credentials/password', 'changed');
+PaxosKV::Cluster::write_lines($other->node(1)->data_dir . '/paxoskv_credentials/pgsql_tmp_private/password', 'changed');
 like($other->set_up(1, 'init', '-y'), qr/^0 /, '... and the hint works');
 
 done_testing();

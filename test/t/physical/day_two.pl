@@ -175,7 +175,7 @@ subtest 'leaving' => sub {
 	like($cluster->ctl(2, 'leave', '-y'), qr/^0 /, '... so the former primary is closed');
 	is(application('INSERT INTO fruit VALUES (9) RETURNING inet_server_port()'), $cluster->node(3)->port, 'the same connection string leads to the kept server');
 	is(on(3, 'SHOW shared_preload_libraries; SELECT count(*) FROM pg_replication_slots'), "\n0", '... which is a plain one');
-	is(join(' ', grep { -e } map { data(3) . "/$_" } qw(paxoskv paxoskv.conf paxoskv_credentials/secret)), '', '... without the files of a node');
+	is(join(' ', grep { -e } map { data(3) . "/$_" } qw(paxoskv paxoskv.conf paxoskv_credentials/pgsql_tmp_private/secret)), '', '... without the files of a node');
 	unlike(slurp_file(data(3) . '/postgresql.conf'), qr/archive-push/, '... whose commands stay out of the public file');
 	like(on(3, 'SHOW archive_command'), qr/archive-push/, '... but in effect');
 	like($cluster->ctl(3, 'leave', '-y'), qr/^0 /, 'a repeated command');

@@ -52,6 +52,7 @@ void configuration_plan(struct setup *setup, const struct node_spec *node)
 	struct tls_files files;
 
 	/* Files are written in this order, so the configuration never names one that is missing. */
+	settings_plan_private_files(setup);
 	plan_roles(setup, node);
 	if (node->secret != NULL)
 		(void) plan_credential(setup, "secret", node->secret, 0600);

@@ -106,11 +106,13 @@ static const char *configured_or(struct setup *setup, const char *name, const ch
 static const char *read_ca_file(struct setup *setup, const char *name)
 {
 	const char *configured = local_path(setup, local_configured(setup, "paxoskv.tls_ca_file"));
+	const char *text;
 
 	if (strstr(configured, CREDENTIALS_DIRECTORY "/") == NULL ||
 		local_has_file(setup, local_credential(setup, "ca.crt")))
-		return read_optional_file(local_credential(setup, name));
-	return read_optional_file(keep_format("%s%s", directory_of(configured), name));
+		return local_read_credential(setup, name);
+	text = read_optional_file(keep_format("%s" PRIVATE_DIRECTORY "/%s", directory_of(configured), name));
+	return text != NULL ? text : read_optional_file(keep_format("%s%s", directory_of(configured), name));
 }
 
 /* Such an application works until the first failover. */
@@ -158,7 +160,7 @@ static struct node_spec describe_first_node(struct setup *setup, const char *dat
 	node.forgets_cluster = node.is_physical && !local_runs_physical_mode(setup) &&
 						   (setup->local.version[0] != '\0' || local_is_preloaded(setup) ||
 							local_has_file(setup, RESTORED_FILE));
-	/* A node that has been closed has given up the CA's key, without which no server could join. */
+	/* A node that has been closed or restored may lack the CA's key, without which no server could join. */
 	if (node.forgets_cluster && node.ca_key == NULL)
 		node.ca_certificate = NULL;
 	if (node.forgets_cluster)
@@ -220,6 +222,7 @@ static enum exit_status init_member(struct setup *setup, const char *database, c
 		setup_fail("this server is a member of a cluster that paxosctl has not set up\nHINT:  To add nodes "
 				   "to it, see \"Manual configuration\" in the manual.");
 	setup_print("This server is already a member at \"%s\", and keeps its settings.", address_text(address));
+	settings_plan_private_files(setup);
 	rules_plan_clients(setup, &(struct node_spec){.database = database, .is_physical = is_physical(setup)});
 	if (!plan_confirm(setup, "write the join file", false))
 		return EXIT_DONE;
@@ -238,7 +241,7 @@ static enum exit_status init(struct setup *setup)
 	join_file_check_path(setup->arguments->words[0]);
 	local_open(setup);
 	database = choose_database(setup);
-	password = read_optional_file(local_credential(setup, "password"));
+	password = local_read_credential(setup, "password");
 	password = next_item(&password, '\n');
 	has_extension = local_enter_database(setup, database);
 	check_mode(setup, has_extension);

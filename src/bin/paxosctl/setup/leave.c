@@ -144,7 +144,7 @@ static void take_over(struct setup *setup, const struct departure *departure)
 static void remove_self(struct setup *setup, const struct departure *departure)
 {
 	static const char call[] = "SELECT @paxos_remove_node($1::int, NULL::text, NULL::text)";
-	const char *file = read_optional_file(local_credential(setup, "password"));
+	const char *file = local_read_credential(setup, "password");
 	struct connection *node = &setup->local;
 	int64_t until;
 
@@ -197,11 +197,13 @@ static void plan_server(struct setup *setup, const struct departure *departure)
 /* The server does this, because it has the privileges of its user and no others. */
 static void delete_files(struct setup *setup, const struct departure *departure)
 {
-	const char *command = keep_format(
-		"rm -rf paxoskv " RESTORED_FILE " " REPLACE_SIGNAL_FILE " " RESET_SIGNAL_FILE " %s %s %s",
-		quote_word(local_credential(setup, "secret")), quote_word(local_credential(setup, "password")),
-		departure->keeps || departure->id[0] == '\0' ? "" : quote_word(local_credential(setup, "ca.key")));
+	const char *command = "rm -rf paxoskv " RESTORED_FILE " " REPLACE_SIGNAL_FILE " " RESET_SIGNAL_FILE;
+	const char *secrets =
+		departure->keeps || departure->id[0] == '\0' ? "secret,password" : "secret,password,ca.key";
 
+	for (const char *name; (name = next_item(&secrets, ',')) != NULL;)
+		command = keep_format("%s %s %s", command, quote_word(local_credential(setup, name)),
+							  quote_word(local_plain_credential(setup, name)));
 	if (departure->log_directory[0] != '\0')
 		command = keep_format("%s; rm -f %s/*", command, quote_word(departure->log_directory));
 	(void) sql_try_execute(&setup->local,

@@ -267,10 +267,14 @@ static void restart(struct setup *setup)
 									: "the server does not start with that either, and is down");
 }
 
+static void make_directory(const char *path, mode_t mode)
+{
+	setup_check(mkdir(path, mode) == 0 || errno == EEXIST, "create directory", path);
+}
+
 void plan_apply(struct setup *setup)
 {
 	const struct plan *plan = &setup->plan;
-	const char *credentials = local_credential(setup, "");
 
 	check_unchanged(plan);
 	for (int i = 0; i < plan->n_statements; i++)
@@ -280,8 +284,11 @@ void plan_apply(struct setup *setup)
 	}
 	for (int i = 0; i < plan->n_files; i++)
 	{
-		setup_check(plan->files[i].shown != NULL || mkdir(credentials, 0755) == 0 || errno == EEXIST,
-					"create directory", credentials);
+		if (plan->files[i].shown == NULL)
+		{
+			make_directory(local_credential(setup, ""), 0755);
+			make_directory(directory_of(plan->files[i].path), 0700);
+		}
 		if (is_changed(&plan->files[i]))
 			setup_note_change();
 	}

@@ -22,7 +22,8 @@ static enum exit_status renew(struct setup *setup)
 	node.address = address_parse(address);
 	node.ca_certificate =
 		read_required_file(local_path(setup, local_configured(setup, "paxoskv.tls_ca_file")));
-	node.ca_key = read_optional_file(local_credential(setup, "ca.key"));
+	node.ca_key = local_read_credential(setup, "ca.key");
+	settings_plan_private_files(setup);
 	files = certificates_plan(setup, &node);
 	settings_plan_tls(setup, files);
 	if (!plan_confirm(setup, "reload the configuration", false))

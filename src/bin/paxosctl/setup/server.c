@@ -292,9 +292,37 @@ const char *local_configured(struct setup *setup, const char *name)
 	return sql_value(&setup->local, text, name);
 }
 
-const char *local_credential(const struct setup *setup, const char *name)
+const char *local_plain_credential(const struct setup *setup, const char *name)
 {
 	return keep_format("%s" CREDENTIALS_DIRECTORY "/%s", directory_of(setup->config_file), name);
+}
+
+static const char *real_directory(const char *path)
+{
+	const char *real = keep_text(realpath(path, NULL));
+
+	setup_check(real != NULL, "find directory", path);
+	return keep_format("%s/", real);
+}
+
+/* The server's own key stays in backups, because a restored server could not start without it.  It admits no node without the secret. */
+const char *local_credential(const struct setup *setup, const char *name)
+{
+	const char *private_directory = local_plain_credential(setup, PRIVATE_DIRECTORY);
+	const char *data = real_directory(setup->data_directory);
+	bool is_backed_up = strncmp(real_directory(directory_of(setup->config_file)), data, strlen(data)) == 0;
+
+	if (name[0] == '\0' || strstr(name, ".crt") != NULL || strcmp(name, "server.key") == 0 ||
+		(!is_backed_up && access(private_directory, F_OK) != 0))
+		return local_plain_credential(setup, name);
+	return keep_format("%s/%s", private_directory, name);
+}
+
+const char *local_read_credential(const struct setup *setup, const char *name)
+{
+	const char *text = read_optional_file(local_credential(setup, name));
+
+	return text != NULL ? text : read_optional_file(local_plain_credential(setup, name));
 }
 
 const char *local_path(const struct setup *setup, const char *name)

@@ -359,6 +359,22 @@ void settings_plan_node(struct setup *setup, const struct node_spec *node)
 	plan_server_settings(setup, node);
 }
 
+void settings_plan_private_files(struct setup *setup)
+{
+	for (const char *name, *rest = "password,secret,ca.key"; (name = next_item(&rest, ',')) != NULL;)
+	{
+		const char *from = local_plain_credential(setup, name);
+		const char *to = local_credential(setup, name);
+
+		if (strcmp(from, to) == 0 || read_optional_file(from) == NULL)
+			continue;
+		(void) plan_credential(setup, name, local_read_credential(setup, name), 0600);
+		plan_removal(setup, from);
+		if (strcmp(local_path(setup, local_configured(setup, "paxoskv.secret_file")), from) == 0)
+			plan_path_setting(setup, "paxoskv.secret_file", to);
+	}
+}
+
 /* Clients may be verifying the server's present certificate, unless that is Debian's placeholder. */
 void settings_plan_tls(struct setup *setup, struct tls_files files)
 {

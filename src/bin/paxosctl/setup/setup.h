@@ -34,14 +34,17 @@
 /* Its members are admitted by pg_hba.conf and relayed, so a new application needs no change of any node's files. */
 #define APPLICATION_ROLE "paxoskv_app"
 #define CREDENTIALS_DIRECTORY "paxoskv_credentials"
+/* Inside a data directory, the secrets are in this subdirectory of that, because pg_basebackup and pgBackRest skip such names. */
+#define PRIVATE_DIRECTORY "pgsql_tmp_private"
 /* "init" marks a database that it creates with this, so that "replicate --role" may give it to the application. */
 #define NEW_DATABASE_COMMENT "'created by paxosctl init'"
 /* The partition in which joining servers reserve their node IDs. */
 #define RESERVATIONS "'paxosctl_joins'::text"
 /* A query for a file in the server's CREDENTIALS_DIRECTORY.  It returns NULL if there is none. */
 #define READ_CREDENTIAL                                                                                      \
-	"SELECT pg_read_file(regexp_replace(current_setting('config_file'), '[^/]*$', '" CREDENTIALS_DIRECTORY   \
-	"/' || $1), 0, 65536, true)"
+	"SELECT coalesce(pg_read_file(d || '" PRIVATE_DIRECTORY                                                  \
+	"/' || $1, 0, 65536, true), pg_read_file(d || $1, 0, 65536, true))"                                      \
+	" FROM regexp_replace(current_setting('config_file'), '[^/]*$', '" CREDENTIALS_DIRECTORY "/') AS d"
 /* Expressions on row "r" of pg_hba_file_rules.  From PostgreSQL 16 on, a rule can be in an included file. */
 #define RULE_FILE "coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file'))"
 #define RULE_PLACE "format('line %s of \"%s\"', line_number, " RULE_FILE ")"
@@ -196,7 +199,12 @@ bool local_has_extension(struct setup *setup);
 void require_extensions(struct connection *server, const char *place, const PGresult *extensions);
 /* Returns the value that the setting would have after a restart, or "". */
 const char *local_configured(struct setup *setup, const char *name);
+/* Returns where that file belongs. */
 const char *local_credential(const struct setup *setup, const char *name);
+/* Returns the file of that name in CREDENTIALS_DIRECTORY itself, where releases before 0.7.0 kept the secrets too. */
+const char *local_plain_credential(const struct setup *setup, const char *name);
+/* Reads the file from either place.  Returns NULL if there is none. */
+const char *local_read_credential(const struct setup *setup, const char *name);
 /* Resolves a setting's file name as the server does. */
 const char *local_path(const struct setup *setup, const char *name);
 /* Describes a line of the configuration files with which the server could not start, or returns "". */
@@ -292,6 +300,8 @@ const char *certificate_end(const char *path);
 const PGresult *settings_read_members(struct setup *setup, bool is_physical);
 void settings_plan_copies(struct setup *setup, const struct node_spec *node);
 void settings_plan_node(struct setup *setup, const struct node_spec *node);
+/* Moves the secrets that an earlier release has left where backups include them. */
+void settings_plan_private_files(struct setup *setup);
 void settings_plan_tls(struct setup *setup, struct tls_files files);
 /* Does nothing unless the server has been restored from a backup. */
 void settings_plan_no_archiving(struct setup *setup);

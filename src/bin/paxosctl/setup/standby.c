@@ -40,7 +40,7 @@ void standby_connect_to_primary(struct setup *setup, struct connection *node, co
 
 static bool has_secret_of(struct setup *setup, const struct node_spec *node)
 {
-	const char *secret = read_optional_file(local_credential(setup, "secret"));
+	const char *secret = local_read_credential(setup, "secret");
 
 	return secret != NULL && strcmp(secret, node->secret) == 0;
 }
