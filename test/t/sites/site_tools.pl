@@ -50,4 +50,16 @@ is(paxosctl('write-quorum'), '4|3|3|', '... and resets it');
 as_pod({ PAXOSKV_VOTERS => 3 }, qw(members options));
 $cluster->comes_to_show(4, $options, 'replica|m-z|1', 'a pod beyond the number of voters becomes a replica');
 
+# Version 0.3.0 of the extension lacks paxos_alter_node(), so the database's owner can create a function of that name.
+my $old = PaxosKV::Cluster->new(nodes => 1);
+$old->query(1, q{
+	UPDATE pg_extension SET extversion = '0.3.0' WHERE extname = 'paxoskv';
+	SELECT paxos_put('formed', 'yes');
+	ALTER FUNCTION paxos_alter_node RENAME TO hidden;
+	CREATE SEQUENCE calls;
+	CREATE FUNCTION paxos_alter_node(int, zone text) RETURNS bigint RETURN nextval('calls')});
+my %old_pod = (PGHOST => $old->node(1)->host, PGPORT => $old->node(1)->port, PAXOSKV_MACHINE => 'm', PAXOSKV_ZONE_LABEL => 'z');
+like(as_pod(\%old_pod, qw(members options)), qr/ALTER EXTENSION paxoskv UPDATE/, 'a pod asks for the update of an old extension');
+is($old->query(1, 'SELECT is_called FROM calls'), 'f', "... instead of calling someone else's function");
+
 done_testing();
