@@ -52,7 +52,7 @@ SELECT string_agg(oid::regprocedure::text, ', ') AS every_function FROM (:functi
 GRANT EXECUTE ON FUNCTION :every_function TO regress_app;
 SELECT detail FROM paxos_status();
 
--- Only those that the manual told operators to grant remain usable.  EXPLAIN checks privileges, but calls nothing.
+-- None of the administrative ones is usable.  EXPLAIN checks privileges, but calls nothing.
 CREATE FUNCTION pg_temp.is_refused(function oid, types oid[]) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
 	EXECUTE format('EXPLAIN SELECT %s(%s)', function::regproc,
@@ -66,7 +66,8 @@ SET ROLE regress_app;
 WITH f AS MATERIALIZED (SELECT * FROM (:functions) AS f WHERE :differs AND prorettype <> 'internal'::regtype)
 SELECT DISTINCT proname FROM f WHERE NOT pg_temp.is_refused(oid, proargtypes) ORDER BY 1;
 SELECT count(*) FROM paxoskv.read_grants();
-SELECT paxos_get('none'), paxos_clear('none');
+SELECT paxos_get('none');
+SELECT paxos_clear('none');
 RESET ROLE;
 
 -- A privilege that comes from another role still counts.

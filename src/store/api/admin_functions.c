@@ -52,7 +52,7 @@ static const char *const ordinary_functions[] = {
 	"paxos_backup", "paxos_archive_read", "paxos_archive_report", "paxos_archive_drop", "paxos_hold_shards",
 	"paxos_release_shards", "paxos_backup_report", NULL};
 
-/* Earlier manuals grant these to operators by name.  A blanket grant may hide such a grant, so calls are not refused. */
+/* The install script grants these to paxoskv_admin. */
 static const char *const operator_functions[] = {
 	/* maintenance */
 	"paxos_clear", "paxos_clear_all", "paxos_log", "paxos_trim", "paxos_verify", "paxos_resync",
@@ -61,12 +61,10 @@ static const char *const operator_functions[] = {
 	"paxos_add_node", "paxos_remove_node", "paxos_replace_node", "paxos_move_node", "paxos_set_nodes",
 	"paxos_transfer_leader", "paxos_alter_node", "paxos_set_write_quorum", "paxos_transfer_primary",
 	/* shards */
-	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard", NULL};
-
-/* The install script grants these to paxoskv_admin, along with those above. */
-static const char *const policy_functions[] = {"paxos_grant",        "paxos_revoke",    "paxos_restrict",
-											   "paxos_unrestrict",   "paxos_set_quota", "paxos_drop_quota",
-											   "paxos_keep_history", "read_grants",     NULL};
+	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard",
+	/* the policy */
+	"paxos_grant", "paxos_revoke", "paxos_restrict", "paxos_unrestrict", "paxos_set_quota",
+	"paxos_drop_quota", "paxos_keep_history", "read_grants", NULL};
 
 /* For each of the two schemas, one that 0.3.0 had and one that 0.4.0 added. */
 static const char *const markers[] = {"paxos_define", "paxos_restore_finish", "extension_created",
@@ -131,8 +129,7 @@ static bool is_installed_grant(Form_pg_proc function, Oid role)
 		return false;
 	if (strcmp(name, "shard_call") == 0)
 		return role == get_role_oid(SHARD_ROLE, true);
-	return (is_listed(name, operator_functions) || is_listed(name, policy_functions)) &&
-		   role == get_role_oid(ADMIN_ROLE, true);
+	return is_listed(name, operator_functions) && role == get_role_oid(ADMIN_ROLE, true);
 }
 
 /* Returns the roles in a function's ACL, except for its owner and those that the install script puts there. */
@@ -321,8 +318,7 @@ static void check_grants(HeapTuple tuple)
 			return;
 		blanket = cell;
 	}
-	if (blanket != NULL && !is_listed(NameStr(function->proname), operator_functions) &&
-		is_administrative(function))
+	if (blanket != NULL && is_administrative(function))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for function %s", NameStr(function->proname)),
