@@ -47,8 +47,8 @@ static void withdraw_authentication(void)
 }
 
 /*
- * A superuser whose session paxoskv would have relayed is an application.  Without the library, its settings remain as placeholders.  The
- * bootstrap superuser can always use the Unix socket.
+ * A superuser may be an application, if it comes over the network or paxoskv would have relayed its session.  Without the library, its settings
+ * remain as placeholders.  The bootstrap superuser can always use the Unix socket.
  */
 static bool is_administrator(Oid role)
 {
@@ -58,11 +58,11 @@ static bool is_administrator(Oid role)
 
 	if (!superuser_arg(role))
 		return false;
-	if (role == BOOTSTRAP_SUPERUSERID && MyProcPort->raddr.addr.ss_family == AF_UNIX)
-		return true;
 	if (relay != NULL && parse_bool(relay, &wants_relay) && !wants_relay)
 		return true;
-	return relay_roles == NULL || !role_matches_list(MyProcPort->user_name, relay_roles);
+	return MyProcPort->raddr.addr.ss_family == AF_UNIX &&
+		   (role == BOOTSTRAP_SUPERUSERID || relay_roles == NULL ||
+			!role_matches_list(MyProcPort->user_name, relay_roles));
 }
 
 /* A physical standby follows its node without paxoskv, so it stays open until it is promoted. */

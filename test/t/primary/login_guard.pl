@@ -62,6 +62,10 @@ like(slurp_file($cluster->node(3)->logfile), qr/WARNING: .*closed to application
 $cluster->query(3, 'ALTER ROLE app SUPERUSER');
 is_closed(3, 'even if its relayed role is a superuser, the node');
 is($cluster->login(3, "$app options='-c paxoskv.relay=off -c client_min_messages=error'", 'TABLE t'), 1, '... unless it asks for this node');
+my $relay_roles = $cluster->query(3, 'SHOW paxoskv.relay_roles');
+restart_with(3, "paxoskv.relay_roles = ''");
+like($cluster->login(3, $app), qr/FATAL: .*closed to applications/, 'over TCP, it also refuses a superuser that is not relayed');
+restart_with(3, "paxoskv.relay_roles = '$relay_roles'");
 $cluster->query(3, 'ALTER ROLE app NOSUPERUSER');
 
 $cluster->query(1, 'SELECT paxos_remove_node(3)');
