@@ -375,7 +375,7 @@ Datum paxos_set_nodes(PG_FUNCTION_ARGS)
 
 	check_may_change("paxos_set_nodes()");
 	nodes = sql_text_argument(fcinfo, 0, "nodes");
-	change->sets_replace_lost_after = true;
+	change->is_whole_list = true;
 	change->declared.replace_lost_after_s = seconds_argument(fcinfo, 1);
 	request_id = sql_request_id_argument(fcinfo, 2);
 	declare_listed(change, pnstrdup(nodes.data, nodes.length));
@@ -440,33 +440,52 @@ static void add_change(RowBuilder *row, const MembersView *view, const MemberWai
 		row_add_int64(row, (uint64) wait->lag_bytes);
 	else
 		row_add_null(row);
-	row_add_int64(row, (uint64) wait->since); /* a timestamptz is an int64 */
+	if (wait->since != 0)
+		row_add_int64(row, (uint64) wait->since); /* a timestamptz is an int64 */
+	else
+		row_add_null(row);
 }
 
-/* A standby's consensus worker expects every member to vote. */
-static bool is_settled_replica(const MembersView *view, uint32 node_id)
+static void add_standby_wait(MembersView *view, const struct plan_view *plan, uint32 node_id)
 {
-	int place = config_find(&view->config, node_id);
+	MemberWait wait = {.node_id = node_id,
+					   .wanted = is_wanted(view, node_id),
+					   .wait = plan_wait(plan, node_id),
+					   .text = "the primary, which shows the details",
+					   .lag_bytes = -1};
 
-	return place >= 0 && view->config.members[place].learner &&
-		   declared_options(&view->declared, node_id)->replica;
+	if (wait.wait != WAIT_NOTHING && view->n_waits < DECLARED_MAX)
+		view->waits[view->n_waits++] = wait;
+}
+
+/* U25: a standby's consensus worker knows no declarations, so these waits replace the ones that it has found. */
+static void find_standby_waits(MembersView *view)
+{
+	struct plan_view plan = {
+		.config = &view->config, .declared = &view->declared, .n_servers = view->config.n_members};
+
+	memcpy(plan.servers, view->servers, sizeof(view->servers));
+	view->n_waits = 0;
+	for (uint32 i = 0; i < view->declared.n; i++)
+		add_standby_wait(view, &plan, view->declared.nodes[i].node_id);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+		if (declared_find(&view->declared, view->config.members[i].node_id) == NULL)
+			add_standby_wait(view, &plan, view->config.members[i].node_id);
 }
 
 /* The rows of view paxoskv.changes. */
 Datum paxoskv_read_changes(PG_FUNCTION_ARGS)
 {
 	MembersView *view = palloc0(sizeof(MembersView));
-	bool is_standby;
 
 	InitMaterializedSRF(fcinfo, 0);
 	client_copy_members(view);
-	is_standby = client_read_declared_on_standby(&view->config.cluster_id, &view->declared);
+	if (client_read_declared_on_standby(&view->config.cluster_id, &view->declared))
+		find_standby_waits(view);
 	for (int i = 0; i < view->n_waits; i++)
 	{
 		RowBuilder row = row_begin(CHANGES_COLUMNS);
 
-		if (is_standby && is_settled_replica(view, view->waits[i].node_id))
-			continue;
 		add_change(&row, view, &view->waits[i]);
 		Assert(row.n == CHANGES_COLUMNS);
 		row_put(fcinfo, &row);

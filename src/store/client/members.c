@@ -18,6 +18,7 @@
 #include "paxos/formation.h"
 #include "paxos/quorum.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 #include "store/shared/settings.h"
 
 /* Of libpq/libpq.h, which can't be included where the headers of GSSAPI are not installed. */
@@ -331,7 +332,7 @@ static uint64 declare(const MembersChange *change, const MembersView *view, cons
 
 	for (uint32 i = 0; i < change->declared.n; i++)
 		operations[n++] = declare_node(&view->config.cluster_id, &change->declared.nodes[i]);
-	if (change->sets_replace_lost_after)
+	if (change->is_whole_list)
 		operations[n++] =
 			declare_replace_lost_after(&view->config.cluster_id, change->declared.replace_lost_after_s);
 	return client_submit_own(operations, n, request_id, request_id_length).revision;
@@ -519,6 +520,24 @@ static void check_reached(const MembersChange *change, const MembersView *view)
 							errhint("See paxoskv.configurations for the resulting membership.")));
 }
 
+/* The call has removed the unlisted nodes that it knew of, so only a concurrent call can have added this one. */
+static void check_no_others(const MembersChange *change, const MembersView *view)
+{
+	for (uint32 i = 0; i < view->declared.n; i++)
+	{
+		const struct declared_node *node = &view->declared.nodes[i];
+
+		if (node->wanted && declared_find(&change->declared, node->node_id) == NULL)
+			ereport(
+				ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u was added by a concurrent call", node->node_id),
+				 errdetail(
+					 "It is not in the list, but was not removed. The rest of the list has been recorded."),
+				 errhint("To remove it, repeat the call, with a new request ID if it had one.")));
+	}
+}
+
 /* J1: of nodes that are yet to come. */
 static void check_servers(const MembersChange *change, const MembersView *view)
 {
@@ -563,8 +582,11 @@ uint64 client_change_members(const MembersChange *change, MembersView *view, con
 	if (view->declared.n > DECLARED_MAX / 2) /* while the view is fresh */
 		forget_gone(view);
 	check_servers(change, view);
+	injection_point("members_checked");
 	slot = declare(change, view, request_id, request_id_length);
 	members_wait_for_change(change, slot, now);
+	if (change->is_whole_list)
+		check_no_others(change, now);
 	if (is_gone(change, now))
 		check_others_reached(change, now);
 	else

@@ -13,7 +13,7 @@
 typedef struct MembersChange
 {
 	struct declared_set declared; /* in any order */
-	bool sets_replace_lost_after;
+	bool is_whole_list;           /* no other node is to remain, and replace_lost_after is set too */
 	uint32 heir_of; /* the first node takes from this one each option that it has not set; 0: of none */
 
 	/* These say what client/sites.c has declared, and waits for. */

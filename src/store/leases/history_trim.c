@@ -87,9 +87,8 @@ static void begin_pass(const List *histories, int history, int64 least_cutoff_us
 {
 	Pass *pass = &trim.pass;
 
-	*pass = (Pass){.history = history,
-				   .begun_us = GetCurrentTimestamp() + UNIX_EPOCH_US,
-				   .begun_bytes = recorded};
+	*pass = (Pass){
+		.history = history, .begun_us = GetCurrentTimestamp() + UNIX_EPOCH_US, .begun_bytes = recorded};
 	read_limits(pass, list_nth(histories, history));
 	pass->cutoff_us = Max(pass->begun_us - pass->retention_us, least_cutoff_us);
 	pass->oldest_us = pass->begun_us;

@@ -35,4 +35,15 @@ $cluster->comes_to_show($leader, $wanted, 0, '... and removes it');
 is(call_after_adding(5, "paxos_set_nodes(current_setting('paxoskv.peers'))"), '00000', 'paxos_set_nodes() succeeds');
 $cluster->comes_to_show($leader, $wanted, 0, '... and removes the node that it does not list');
 
+my $adder = $cluster->client($leader);
+$cluster->suspend_at($lagging, 'members_checked');
+$caller->send("SELECT paxos_set_nodes(current_setting('paxoskv.peers'))");
+$cluster->wait_until_suspended($lagging);
+$adder->send("SELECT paxos_add_node(6, '$address')");
+$cluster->wait_for('the declaration', sub { $cluster->query($leader, $wanted) });
+$cluster->resume($lagging);
+is(($cluster->answers_of($caller))[0]{state}, '55000', 'paxos_set_nodes() fails if a concurrent call has added a node that it does not list');
+$cluster->query($lagging, "SELECT paxos_set_nodes(current_setting('paxoskv.peers'))");
+$cluster->comes_to_show($leader, $wanted, 0, '... and removes that node when it is repeated');
+
 done_testing();
