@@ -1,5 +1,5 @@
-# A cluster of 0.5.0 with PostgreSQL's default number of worker slots is upgraded as docs/operating/upgrading.md describes, while clients
-# use keys, a lock and both kinds of tables.  Afterwards, the backup and the archive that 0.5.0 wrote are restored.
+# A cluster of the previous release with PostgreSQL's default number of worker slots is upgraded as docs/operating/upgrading.md describes, while clients
+# use keys, a lock and both kinds of tables.  Afterwards, the backup and the archive that it wrote are restored.
 
 use strict;
 use warnings;
@@ -12,8 +12,9 @@ use PaxosKV::Workload;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $released = "$ENV{TESTDIR}/released/0.5.0";
-plan skip_all => 'version 0.5.0 was not built: test/upgrade/make-released' if !-x "$released/pg/bin/postgres";
+# upgrade_oldest_peer.pl runs this file with another release.
+our $released //= "$ENV{TESTDIR}/released/0.6.0";
+plan skip_all => "$released was not built: test/upgrade/make-released" if !-x "$released/pg/bin/postgres";
 
 my $cluster = PaxosKV::Primary->new(install_path => "$released/pg", conf => <<'SETTINGS');
 paxoskv.relay_roles = 'app'
@@ -87,7 +88,8 @@ for my $path ("$released/pg", undef)
 for my $id ($cluster->ids)
 {
 	$workload->make_progress(5);
-	is($cluster->query($id, 'SHOW local_preload_libraries'), '', "node $id needs no login guard while it can be downgraded");
+	is($cluster->query($id, 'SHOW local_preload_libraries'), $released =~ /0\.5\.0$/ ? '' : 'paxoskv_login_guard',
+		"node $id has the login guard only if the release to which it can be downgraded has that");
 	is($cluster->try($id, 'ALTER EXTENSION paxoskv UPDATE')->{err}, '', '... updates the extension');
 	$cluster->comes_to_show($id, 'SHOW local_preload_libraries', 'paxoskv_login_guard', '... and then has the guard');
 }
@@ -100,10 +102,10 @@ my $revision = $cluster->put(1, 'last', 'x');
 my $archived = state_of($cluster);
 $cluster->wait_for('the archiver', sub { $cluster->query(1, "SELECT revision >= $revision FROM paxoskv.archives") eq 't' });
 $archiver->{handle}->signal('TERM');
-is((PaxosKV::Ctl::finish($archiver))[0], 0, 'the archiver of 0.5.0 has run throughout the upgrade');
+is((PaxosKV::Ctl::finish($archiver))[0], 0, 'the old archiver has run throughout the upgrade');
 $cluster->discard;
 
-is(state_of(PaxosKV::Primary->restored([$backup])), $backed_up, 'the backup of 0.5.0 is restored');
+is(state_of(PaxosKV::Primary->restored([$backup])), $backed_up, 'the old backup is restored');
 is(state_of(PaxosKV::Primary->restored([$archive])), $archived, '... and so is its archive');
 
 done_testing();
