@@ -285,5 +285,8 @@ bool backend_step(struct backend *backend)
 		backend->next_action = type == 'Q' ? body[2] : ACTION_NONE;
 		take_message(backend, type, body[1]);
 	}
+	/* A script need not end with a Sync or a Flush, so the model also flushes whenever it runs out of input. */
+	if (backend->reports_flushes && (type == 'H' || backend->in->read == backend->in->end))
+		stream_add_message(backend->out, RELAY_MESSAGE, (char[]){REPORT_FLUSHED}, 1);
 	return true;
 }

@@ -69,6 +69,7 @@ struct backend
 	bool is_copying;
 	bool lacks_copy_end; /* a COPY has begun, and the client has not ended it */
 	bool has_stray_sync; /* a Sync was answered only because its COPY had failed */
+	bool reports_flushes;
 	bool can_park;
 	bool has_exited;
 	int n_effects;

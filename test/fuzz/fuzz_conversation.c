@@ -20,6 +20,7 @@ static struct stream script, expected, received, to_backend, from_backend;
 static struct
 {
 	bool is_driver; /* the client only sends what drivers do */
+	bool reports_flushes;
 	int n_messages;
 	struct
 	{
@@ -82,6 +83,7 @@ static void attach(void)
 							   .transaction_status = talk.transaction_status,
 							   .can_park = talk.transaction_status == 'I'};
 	conversation_attach(&talk, &backend.status);
+	backend.reports_flushes = talk.backend.reports_flushes = world.reports_flushes;
 }
 
 /* The stand-in and the rest of the script must be whole messages.  After its error, the replies no longer match the reference. */
@@ -440,7 +442,8 @@ static void begin(uint8_t choice)
 	clear(&expected);
 	clear(&received);
 	conversation_begin(&talk, &(struct conversation_host){read_bytes, 2 * read_bytes << choice / 4 % 4,
-														  resize, on_report, on_ready, NULL});
+														  resize, on_report, on_ready, NULL, read_bytes / 2});
+	world.reports_flushes = choice / 16 % 2 == 0;
 	attach();
 	world.is_driver = choice < 96;
 }

@@ -9,6 +9,7 @@
 
 #define READ_BYTES 128
 #define KEPT_MAX 256
+#define SEND_BYTES 64
 
 /*
  * A story has a word for each read: ">" from the client or "<" from the backend, and a letter for each message.  "~" cuts off the last
@@ -16,7 +17,7 @@
  *
  *   [  ReadyForQuery in a transaction    #  a status with one more commit    !  a commit is announced, with a tag    .  parked
  *   *  a large Parse or DataRow          @  a status with a pin              ?  the same without a tag               ^  lost
- *   =  the backend's own Sync            %  a status that retires a mark     &  a status that lingers
+ *   =  the backend's own Sync            %  a status that retires a mark     &  a status that lingers                |  flushed
  */
 struct story
 {
@@ -81,8 +82,17 @@ static const struct story stories[] = {
 	{"a commit without a Sync", ">EH <#!", COMMITS(1), CONVERSATION_REPLY_LOST, "", ""},
 	{"a commit whose tag was forwarded", ">Q <#!C", COMMITS(1), CONVERSATION_REPLY_LOST, "C", ""},
 
+	{"a tag ahead of its announcement", "<| >BES <2C", {0}, CONVERSATION_MOVES, "", "BES"},
+	{"a tag after a Flush", "<| >PH <1| >BES <2C <#?", {0}, CONVERSATION_PARTLY_ANSWERED, "1", ""},
+	{"the same from release 0.6.0", ">PH <1 >BES <2C#?", {0}, CONVERSATION_PARTLY_ANSWERED, "1", ""},
+	{"its commit", "<| >PH <1| >BES <2C <#?", COMMITS(1), CONVERSATION_MOVES, "12CZ", ""},
+	{"its commit, and half a ReadyForQuery", "<| >BES <2C#? <Z~", COMMITS(1), CONVERSATION_MOVES, "2CZ", ""},
+	{"a tag that the client has flushed", "<| >BEH <2C|", {0}, CONVERSATION_PARTLY_ANSWERED, "2C", ""},
+	{"a tag after a full buffer", "<| >BES <2* <* <C#?", {0}, CONVERSATION_PARTLY_ANSWERED, "2D", ""},
+	{"an error", "<| >BE <2E", {0}, CONVERSATION_PARTLY_ANSWERED, "2E", ""},
+
 	{"a forwarded row", ">Q <TD", {0}, CONVERSATION_PARTLY_ANSWERED, "TD", ""},
-	{"half a notice", "<N~", {0}, CONVERSATION_PARTLY_ANSWERED, "N", ""},
+	{"half a notice", "<N~", {0}, CONVERSATION_MOVES, "", ""},
 	{"the last rows of an exiting backend", ">Q <TD^", {0}, CONVERSATION_MOVES, "", "Q"},
 	{"a request that fits", ">* >*S", {0}, CONVERSATION_MOVES, "", "PPS"},
 	{"a request that does not fit", ">* >* >*S", {0}, CONVERSATION_TOO_LARGE, "", ""},
@@ -109,7 +119,7 @@ static const struct story stories[] = {
 	{"a lost COPY", ">Q <G >dd", {0}, CONVERSATION_COPY_LOST, "G", "Q"},
 	{"a lost COPY with half a row", ">Q <G >dd~", {0}, CONVERSATION_COPY_LOST, "G", "Qd"},
 	{"a lost COPY before its last Sync", ">PBES <12G >dc", {0}, CONVERSATION_COPY_LOST, "12G", "P"},
-	{"a lost commit of a COPY", ">BES <2G >dcSQ <C#?", {0}, CONVERSATION_COPY_LOST, "2GC", "PSQ"},
+	{"a lost commit of a COPY", ">BES <2G >dcSQ <C#?", {0}, CONVERSATION_COPY_LOST, "2G", "PSQ"},
 	{"a lost COPY TO", ">QF <Hdd~", {0}, CONVERSATION_COPY_LOST, "Hd", "QF"},
 	{"a COPY after another statement", ">Q <CG", {0}, CONVERSATION_PARTLY_ANSWERED, "CG", ""},
 	{"a COPY after a Close", ">CBES <32G", {0}, CONVERSATION_PARTLY_ANSWERED, "32G", ""},
@@ -168,7 +178,7 @@ static int put_status(char *bytes, char symbol)
 static int put_symbol(char *bytes, char symbol, bool is_request)
 {
 	static const char *const reports[128] = {
-		['!'] = "cCOMMIT", ['?'] = "c", ['.'] = "p", ['='] = "z", ['^'] = "l57P01"};
+		['!'] = "cCOMMIT", ['?'] = "c", ['.'] = "p", ['='] = "z", ['^'] = "l57P01", ['|'] = "f"};
 	static const char padding[100];
 	const char *report = reports[(int) symbol];
 
@@ -201,8 +211,8 @@ static void play(const char *words)
 	free(talk.up.bytes);
 	free(talk.down.bytes);
 	output_bytes = 0;
-	conversation_begin(&talk,
-					   &(struct conversation_host){READ_BYTES, KEPT_MAX, resize, on_report, on_ready, NULL});
+	conversation_begin(&talk, &(struct conversation_host){READ_BYTES, KEPT_MAX, resize, on_report, on_ready,
+														  NULL, SEND_BYTES});
 	attach(1);
 	for (; *words != '\0'; words += *words == ' ')
 	{

@@ -24,6 +24,7 @@
 #include "engines/physical/commit.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/statements.h"
+#include "serving/session/builtins.h"
 #include "serving/session/effects.h"
 #include "serving/session/session.h"
 #include "serving/term/term.h"
@@ -132,6 +133,23 @@ static void begin_write(void)
 
 /* ---------------------------------------------------------------- statements */
 
+/* The client has chosen a server, and would take the primary's files or configuration for that server's. */
+static void check_server_access(const char *what, const char *suffix)
+{
+	uint32 node_id = session_status.ticket != 0 ? pg_atomic_read_u32(&primary_own_backend()->relay_node) : 0;
+
+	if (node_id != 0 && node_id != (uint32) paxoskv_node_id && !paxoskv_relay_server_access)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot execute %s%s in a relayed session", what, suffix),
+			 errdetail("It would act on the primary, node %d, but the client is connected to node %u.",
+					   paxoskv_node_id, node_id),
+			 errhint("To act on node %u, connect with the option paxoskv.relay=off. To act on the primary, "
+					 "set paxoskv.relay_server_access to on.",
+					 node_id)));
+}
+
 void physical_executor_start(QueryDesc *query, int flags, RunStatement next, void *argument)
 {
 	const PlannedStmt *plan = query->plannedstmt;
@@ -160,6 +178,10 @@ void physical_run_utility(Utility *utility, RunStatement next, void *argument)
 	Node *statement = utility->statement->utilityStmt;
 	const CopyStmt *copy = IsA(statement, CopyStmt) ? (const CopyStmt *) statement : NULL;
 
+	if (IsA(statement, AlterSystemStmt))
+		check_server_access("ALTER SYSTEM", "");
+	if (copy != NULL && copy->filename != NULL)
+		check_server_access("COPY", copy->is_program ? " with a program" : " with a file");
 	if (IsA(statement, TransactionStmt) &&
 		(((TransactionStmt *) statement)->kind == TRANS_STMT_COMMIT_PREPARED ||
 		 ((TransactionStmt *) statement)->kind == TRANS_STMT_ROLLBACK_PREPARED))
@@ -236,6 +258,9 @@ static void check_builtin(Oid function)
 
 void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
-	if (access == OAT_FUNCTION_EXECUTE)
-		(object >= FirstNormalObjectId ? check_function : check_builtin)(object);
+	if (access != OAT_FUNCTION_EXECUTE)
+		return;
+	if (session_status.ticket != 0 && (builtin_traits(object) & BUILTIN_ACTS_ON_SERVER) != 0)
+		check_server_access(get_func_name(object), "()");
+	(object >= FirstNormalObjectId ? check_function : check_builtin)(object);
 }

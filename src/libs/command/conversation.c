@@ -38,7 +38,9 @@ const char *session_pin_text(unsigned int pin)
 		[PIN_SIZE] = "The session's settings and prepared statements are too large.",
 		[PIN_PIPELINED_COPY] = "The session has sent a statement between COPY FROM STDIN and its Sync.",
 		[PIN_LOCAL_ROWS] = "The session has written to an unlogged or local table.",
-		[PIN_SEED] = "The session has set the seed of random()."};
+		[PIN_SEED] = "The session has set the seed of random().",
+		[PIN_FUNCTION] =
+			"The session has called a built-in function that may have left state in its process."};
 
 	return pin != PIN_NONE && pin < sizeof(texts) / sizeof(texts[0])
 			   ? texts[pin]
@@ -287,6 +289,8 @@ static void end_reply(struct conversation *talk, char type)
 
 	if (type == 'D' || type == 'd')
 		return;
+	if (type == 'Z' || type == 'E' || type == 'G')
+		talk->down.flushed = talk->down.end;
 	request->has_copy |= type == 'G' || type == 'H';
 	request->outcomes += is_one_of(type, "CEs3");
 	if (type == 'Z')
@@ -318,8 +322,15 @@ static void end_report(struct conversation *talk, const char *report, size_t len
 	}
 	else if (report[0] == REPORT_LOST && length == sizeof(talk->backend.lost_sqlstate))
 	{
-		strcpy(talk->backend.lost_sqlstate, report + 1);
+		/* The restart of a former primary can interrupt a backend that is exiting already. */
+		if (talk->backend.lost_sqlstate[0] == '\0')
+			strcpy(talk->backend.lost_sqlstate, report + 1);
 		talk->backend.holds_reply = true;
+	}
+	else if (report[0] == REPORT_FLUSHED)
+	{
+		talk->down.flushed = talk->down.end;
+		talk->backend.reports_flushes = true;
 	}
 	else if (report[0] == REPORT_SYNCED)
 		take_own_sync(talk);
@@ -345,27 +356,63 @@ static void take_report_piece(struct conversation *talk, const char *bytes, size
 	talk->backend.report_bytes = 0;
 }
 
-/* The server flushes in the middle of rows, and no error could follow half a row of a COPY.  So that is held back, unless it is large. */
-static size_t held_copy_bytes(const struct conversation *talk)
+/*
+ * Returns how far a client that was connected directly would have got.  The backend also flushes to announce a commit, and its reports
+ * fill its buffer sooner.  So unless it has flushed for the client's sake, its last bytes would perhaps still be in that buffer.  Drivers
+ * rely on this: some report a write as done at its CommandComplete, which precedes the commit in the extended protocol.
+ */
+static size_t due_bytes(const struct conversation *talk)
 {
-	size_t n = talk->backend.frame.type == 'd' ? consumed_bytes(&talk->backend.frame) : 0;
-
-	return n <= talk->host.read_bytes ? n : 0;
-}
-
-static void release_replies(struct conversation *talk)
-{
-	struct followed_request *request = &talk->request;
+	const struct followed_request *request = &talk->request;
 	bool is_in_report = talk->backend.frame.type == RELAY_MESSAGE && !is_at_boundary(&talk->backend.frame);
+	size_t due = talk->down.end;
 
+	if (talk->backend.reports_flushes || talk->backend.holds_reply)
+		due -= smaller(talk->host.send_bytes, due - talk->down.flushed);
 	if ((talk->backend.holds_reply || is_in_report) && request->has_reply && !request->is_forwarded &&
 		talk->down.end - talk->down.reply <= talk->host.read_bytes)
-		talk->down.released = talk->down.reply;
-	else
+		return smaller(due, talk->down.reply);
+	return due;
+}
+
+static void release_rest(struct conversation *talk, size_t limit)
+{
+	size_t n = smaller(talk->down.rest, limit - talk->down.released);
+
+	talk->down.released += n;
+	talk->down.rest -= n;
+}
+
+/* No error could follow half a message, so only a large one is released in pieces. */
+static void release_replies(struct conversation *talk)
+{
+	size_t due = due_bytes(talk);
+
+	if (talk->down.flushed > talk->down.released && talk->down.flushed <= due)
 	{
-		talk->down.released = talk->down.end - held_copy_bytes(talk);
-		request->is_forwarded = request->has_reply;
+		talk->down.released = talk->down.flushed;
+		talk->down.rest = 0;
 	}
+	while (talk->down.released < due)
+	{
+		size_t available = due - talk->down.released;
+		struct message_frame next = {0};
+
+		if (talk->down.rest == 0)
+		{
+			(void) advance(&next, talk->down.bytes + talk->down.released, available);
+			if (available < HEADER_BYTES + smaller(next.missing_bytes, talk->host.read_bytes))
+				break;
+			talk->down.rest = HEADER_BYTES + (size_t) next.missing_bytes;
+		}
+		release_rest(talk, due);
+	}
+	talk->request.is_forwarded |= talk->request.has_reply && talk->down.released > talk->down.reply;
+}
+
+void conversation_finish_message(struct conversation *talk)
+{
+	release_rest(talk, talk->down.end);
 }
 
 char *conversation_reply_room(struct conversation *talk)
@@ -375,7 +422,9 @@ char *conversation_reply_room(struct conversation *talk)
 	talk->down.end -= talk->down.released;
 	if (talk->down.end > 0)
 		memmove(talk->down.bytes, talk->down.bytes + talk->down.released, talk->down.end);
-	talk->down.written = talk->down.released = talk->down.reply = 0;
+	talk->down.reply -= smaller(talk->down.reply, talk->down.released);
+	talk->down.flushed -= smaller(talk->down.flushed, talk->down.released);
+	talk->down.written = talk->down.released = 0;
 	return talk->down.bytes + talk->down.end;
 }
 
@@ -406,15 +455,20 @@ void conversation_add_replies(struct conversation *talk, size_t length)
 	release_replies(talk);
 }
 
+/* Returns how much has arrived of a message for the client that is not complete. */
+static size_t incomplete_bytes(const struct conversation *talk)
+{
+	return talk->backend.frame.type == RELAY_MESSAGE ? 0 : consumed_bytes(&talk->backend.frame);
+}
+
 static bool has_whole_replies(const struct conversation *talk)
 {
-	return is_at_boundary(&talk->backend.frame) || talk->backend.frame.type == RELAY_MESSAGE ||
-		   held_copy_bytes(talk) > 0;
+	return incomplete_bytes(talk) <= talk->down.end - talk->down.released;
 }
 
 bool conversation_is_between_replies(const struct conversation *talk)
 {
-	return talk->down.written == talk->down.released && has_whole_replies(talk);
+	return talk->down.written == talk->down.released && talk->down.rest == 0;
 }
 
 bool conversation_is_at_rest(const struct conversation *talk)
@@ -514,9 +568,12 @@ static size_t put_message(char *bytes, char type, const char *body, size_t lengt
 void conversation_acknowledge(struct conversation *talk)
 {
 	const char *tag = talk->request.tag;
-	char *end = talk->down.bytes + talk->down.end;
-	size_t n = tag[0] != '\0' ? put_message(end, 'C', tag, strlen(tag) + 1) : 0;
+	char *end;
+	size_t n;
 
+	talk->down.end -= incomplete_bytes(talk);
+	end = talk->down.bytes + talk->down.end;
+	n = tag[0] != '\0' ? put_message(end, 'C', tag, strlen(tag) + 1) : 0;
 	talk->backend.frame = (struct message_frame){0};
 	conversation_add_replies(talk, n + put_message(end + n, 'Z', "I", 1));
 }
@@ -554,6 +611,7 @@ void conversation_fail_copy(struct conversation *talk)
 	memcpy(talk->up.bytes, stand_in, n);
 	talk->up.start = talk->up.scanned = talk->up.sent = 0;
 	talk->up.end = n + later_bytes;
+	conversation_finish_message(talk);
 }
 
 void conversation_attach(struct conversation *talk, const struct session_status *status)
@@ -565,7 +623,7 @@ void conversation_attach(struct conversation *talk, const struct session_status 
 								  .is_canceled = old.is_canceled};
 	memset(&talk->backend, 0, sizeof(talk->backend));
 	talk->backend.status = talk->backend.next_status = *status;
-	talk->down.end = talk->down.released;
+	talk->down.end = talk->down.flushed = talk->down.released;
 	talk->up.scanned = talk->up.sent = talk->up.start;
 	talk->up.frame = (struct message_frame){0};
 	scan_request(talk);

@@ -21,6 +21,8 @@
 enum report_kind
 {
 	REPORT_TCP_SETTINGS = 'k',
+	REPORT_IDENTITY = 'i', /* the OIDs of the session's database and role, during the login */
+	REPORT_FLUSHED = 'f',  /* a backend that served the client directly would have flushed here too */
 	REPORT_TRANSFER = 'w', /* it is time to log in at the successor */
 	REPORT_SYNCED =
 		'z', /* the backend has ended a request that only prepared statements, without a Sync from the client */
@@ -46,7 +48,8 @@ enum session_pin
 	PIN_SIZE,
 	PIN_PIPELINED_COPY,
 	PIN_LOCAL_ROWS,
-	PIN_SEED
+	PIN_SEED,
+	PIN_FUNCTION
 };
 
 /* Returns a sentence about the session. */
@@ -70,8 +73,8 @@ struct session_status session_status_decode(const uint8_t bytes[SESSION_STATUS_B
 /* ---------------------------------------------------------------- the conversation */
 
 #define CONVERSATION_TAG_MAX 64
-/* There is room for a held reply, one read, and the end of a reply that conversation_acknowledge() adds. */
-#define CONVERSATION_REPLY_BYTES(read_bytes) (2 * (read_bytes) + 2 * CONVERSATION_TAG_MAX)
+/* There is room for a held message, a send buffer, one read, and the end of a reply that conversation_acknowledge() adds. */
+#define CONVERSATION_REPLY_BYTES(read_bytes) (3 * (read_bytes) + 2 * CONVERSATION_TAG_MAX)
 
 struct conversation_host
 {
@@ -85,6 +88,7 @@ struct conversation_host
 	/* The reports so far describe the session as the client knows it. */
 	void (*on_ready)(void *argument);
 	void *argument;
+	size_t send_bytes; /* the size of a backend's send buffer; less than read_bytes */
 };
 
 /* The position in a stream of messages. */
@@ -144,6 +148,8 @@ struct conversation
 		char *bytes;
 		size_t written;
 		size_t released; /* the rest is held back */
+		size_t rest;     /* how much is left of a message that has been released in part */
+		size_t flushed;  /* where the backend has last flushed for the client's sake */
 		size_t reply;    /* where the oldest request's reply begins, until that is forwarded */
 		size_t end;
 	} down;
@@ -157,6 +163,7 @@ struct conversation
 		char report[1 + CONVERSATION_TAG_MAX + 1]; /* the beginning of the current one */
 		size_t report_bytes;
 		bool holds_reply;
+		bool reports_flushes; /* false for release 0.6.0, a case that 0.8.0 can delete */
 		bool is_parked;
 		char lost_sqlstate[6];
 	} backend;
@@ -174,6 +181,8 @@ char *conversation_reply_room(struct conversation *talk);
 void conversation_add_requests(struct conversation *talk, size_t length);
 void conversation_add_replies(struct conversation *talk, size_t length);
 
+/* Releases the rest of a message that the client has got in part, as far as it has arrived, so that an error can follow. */
+void conversation_finish_message(struct conversation *talk);
 /* Whether the client has got whole messages only, so that the host could send one of its own. */
 bool conversation_is_between_replies(const struct conversation *talk);
 /* Whether the backend could be replaced right now, without the client noticing. */

@@ -289,6 +289,20 @@ static void greet_client(const List *messages)
 	}
 }
 
+/* This process cannot change its database or role, and takes the session over if its node becomes the primary. */
+static bool check_identity(Dial *dial)
+{
+	StringInfoData report = dial->message;
+
+	if (dial->type != RELAY_MESSAGE || pq_getmsgbyte(&report) != REPORT_IDENTITY)
+		return true;
+	if (pq_getmsgint(&report, 4) == MyDatabaseId && pq_getmsgint(&report, 4) == GetAuthenticatedUserId())
+		return true;
+	dial->link->hint = "Connect to another node, or retry when this one has caught up.";
+	return link_fail(dial->link,
+					 "The session's database or role has been dropped or renamed on the primary.");
+}
+
 /* The greeting is held back until it is complete, because the client must not see that of a failed attempt. */
 static bool receive_greeting(Dial *dial)
 {
@@ -305,6 +319,8 @@ static bool receive_greeting(Dial *dial)
 			return pass_on_error(dial);
 		if (dial->type == RELAY_MESSAGE && MyProcPort == NULL)
 			return true;
+		if (!check_identity(dial))
+			return false;
 		if (dial->type == RELAY_MESSAGE && dial->message.data[0] == REPORT_STATUS &&
 			dial->message.len > SESSION_STATUS_BYTES)
 			dial->link->status = session_status_decode((const uint8 *) dial->message.data + 1);

@@ -14,6 +14,7 @@
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
+#include "commands/dbcommands.h"
 #include "common/string.h"
 #include "libpq/crypt.h"
 #include "miscadmin.h"
@@ -254,8 +255,14 @@ bool gate_is_in_doubt(void)
 /* U24: apply does not wait for the standbys, so a new primary's tables can lack writes of keys that the session has already seen. */
 void gate_await_keys(void)
 {
-	if (paxoskv_physical && strcmp(MyProcPort->database_name, paxoskv_database) == 0)
-		client_try_await_applied(pg_atomic_read_u64(&paxos_shared->chosen_slot), request_deadline());
+	uint64 slot = pg_atomic_read_u64(&paxos_shared->chosen_slot);
+
+	if (paxoskv_physical && strcmp(MyProcPort->database_name, paxoskv_database) == 0 &&
+		!client_try_await_applied(slot, request_deadline()))
+		ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
+						errmsg("terminating connection because the new primary has not applied the log"),
+						errdetail("The session could miss keys that it has already seen."),
+						errhint("Reconnect to any node, and see paxos_health().")));
 }
 
 /* ---------------------------------------------------------------- refusing */
@@ -460,7 +467,8 @@ bool gate_login_is_current(void)
 
 	StartTransactionCommand();
 	is_current = get_role_oid(name, true) == role && superuser_arg(role) == was_superuser &&
-				 may_log_in(name) && is_in_relay_roles(name);
+				 get_database_oid(MyProcPort->database_name, true) == MyDatabaseId && may_log_in(name) &&
+				 is_in_relay_roles(name);
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
 	return is_current;

@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "commands/dbcommands.h"
 #include "libpq/pqformat.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
@@ -34,6 +35,8 @@
 #define READ_BYTES (64 * 1024)
 /* More than the kernels buffer, so that a request that a parked backend has not read is always complete. */
 #define KEPT_BYTES_MAX (16 * 1024 * 1024)
+/* PQ_SEND_BUFFER_SIZE, which is private to the server. */
+#define SEND_BYTES 8192
 #define POLL_MS 400
 #define RETRY_MIN_MS 20
 /* Idle sessions move after one to two times this, so that their logins do not delay those of the busy ones. */
@@ -77,6 +80,7 @@ pg_noreturn static void end_session(const Move *move, const char *reason)
 		sqlstate = MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4]);
 	if (sqlstate == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN && !move->is_in_doubt)
 		sqlstate = ERRCODE_ADMIN_SHUTDOWN;
+	conversation_finish_message(&talk);
 	forward_replies(&talk);
 	ereport(FATAL, (errcode(sqlstate),
 					sqlstate == ERRCODE_CONNECTION_FAILURE
@@ -182,23 +186,27 @@ static void resolve(Move *move)
 
 /* ---------------------------------------------------------------- finding the next backend */
 
-/* The primary only knows the name, which may have been given to another role since the login.  Returns false until this node can tell. */
-static bool confirm_role(const Move *move)
+/* A login goes by names, which may have been given to another role or database since the first.  Returns false until this node can tell. */
+static bool confirm_names(const Move *move)
 {
 	MemoryContext context = CurrentMemoryContext;
 	const char *name;
 	bool is_known;
 	bool is_same;
+	bool is_same_database;
 
 	StartTransactionCommand();
 	is_known = !replicator->role_is_stale(claim.role);
 	AcceptInvalidationMessages();
 	name = GetUserNameFromId(GetAuthenticatedUserId(), true);
 	is_same = name != NULL && strcmp(name, claim.role) == 0;
+	is_same_database = get_database_oid(MyProcPort->database_name, true) == MyDatabaseId;
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
 	if (!is_same)
 		end_session(move, "The session's role has been dropped or renamed.");
+	if (!is_same_database)
+		end_session(move, "The session's database has been renamed.");
 	return is_known;
 }
 
@@ -299,7 +307,7 @@ static bool try_dial(const Move *move, const TermView *view)
 	/* The role's connection limit must count a session only once. */
 	MyProc->roleId = view->primary_id == (uint32) paxoskv_node_id ? InvalidOid : GetAuthenticatedUserId();
 	backend = (Link){.term = view->term, .deadline = deadline_of(move, view), .socket = PGINVALID_SOCKET};
-	if (!confirm_role(move))
+	if (!confirm_names(move))
 		return link_fail(&backend, "This node has not yet replayed all changes of roles.");
 	if (log_in(view) && dial_resume(&backend, messages))
 	{
@@ -429,7 +437,7 @@ static ForwardEnd forward(uint32 primary_id)
 static void relay(uint32 primary_id)
 {
 	static const struct conversation_host host = {
-		READ_BYTES, KEPT_BYTES_MAX, resize, saved_state_take_report, saved_state_confirm, NULL};
+		READ_BYTES, KEPT_BYTES_MAX, resize, saved_state_take_report, saved_state_confirm, NULL, SEND_BYTES};
 	MemoryContext context = CurrentMemoryContext;
 	sigjmp_buf *main_loop = PG_exception_stack;
 

@@ -245,6 +245,16 @@ static void after_ready(void)
 		park();
 }
 
+/* The login has gone by names, which the relay's node has looked up in catalogs that may be outdated. */
+static void report_identity(void)
+{
+	const uint32 oids[] = {pg_hton32(MyDatabaseId), pg_hton32(GetAuthenticatedUserId())};
+	char report[1 + sizeof(oids)] = {REPORT_IDENTITY};
+
+	memcpy(report + 1, oids, sizeof(oids));
+	replies_send(RELAY_MESSAGE, report, sizeof(report));
+}
+
 bool remote_begin_session(void)
 {
 	if (received_claim == NULL)
@@ -260,6 +270,8 @@ bool remote_begin_session(void)
 							 NULL);
 	pass_on_tcp_settings(true);
 	replies_set_gate(before_reply);
+	if (paxoskv_physical)
+		report_identity();
 	session_track(ticket_issue(received_claim->procno), received_claim->pid,
 				  received_claim->resumes ? START_RESUMED : START_NEW, after_ready);
 	return true;

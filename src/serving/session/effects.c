@@ -26,6 +26,7 @@
 
 #include "store/client/command.h"
 #include "store/client/request.h"
+#include "serving/session/builtins.h"
 #include "serving/session/effects.h"
 #include "serving/term/replicator.h"
 #include "serving/term/term.h"
@@ -187,13 +188,12 @@ static bool is_unconfined(Oid id, bool must_be_trigger)
 	return unconfined;
 }
 
-/* On another node, a process ID would name another session. */
 bool session_mark_function(Oid function)
 {
 	bool unconfined = function >= FirstNormalObjectId && is_unconfined(function, false);
 
 	has_notified |= function == F_PG_NOTIFY;
-	if (unconfined || function == F_PG_TERMINATE_BACKEND || function == F_PG_CANCEL_BACKEND)
+	if (unconfined || (builtin_traits(function) & BUILTIN_HAS_EFFECT) != 0)
 		session_mark();
 	return unconfined;
 }

@@ -12,6 +12,7 @@
 #include "store/client/command.h"
 #include "store/client/doomed.h"
 #include "store/client/port.h"
+#include "serving/session/builtins.h"
 #include "serving/session/effects.h"
 #include "serving/session/process_ids.h"
 #include "serving/session/session.h"
@@ -131,6 +132,8 @@ void session_note_function(Oid function)
 			pins_suspect();
 			break;
 		default:
+			if ((builtin_traits(function) & BUILTIN_HAS_STATE) != 0)
+				pins_set_permanent(PIN_FUNCTION);
 			if (!session_mark_function(function))
 				break;
 			tracking.may_have_new_settings = true;

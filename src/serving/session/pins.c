@@ -21,6 +21,8 @@
 #include "store/client/command.h"
 #include "libs/command/conversation.h"
 #include "serving/session/records.h"
+#include "serving/session/session.h"
+#include "serving/session/tracking.h"
 
 static bool is_suspected = false;
 static bool may_be_released = false;
@@ -38,12 +40,27 @@ void pins_set_permanent(int pin)
 	is_suspected = true;
 }
 
-static bool sets_seed(const Node *statement)
-{
-	const VariableSetStmt *set = (const VariableSetStmt *) statement;
+static GucRealAssignHook next_assign_seed;
 
-	return IsA(statement, VariableSetStmt) && set->kind == VAR_SET_VALUE &&
-		   pg_strcasecmp(set->name, "seed") == 0;
+static void assign_seed(double value, void *extra)
+{
+	next_assign_seed(value, extra);
+	if (tracking.is_tracked)
+		pins_set_permanent(PIN_SEED);
+}
+
+/* The setting keeps no value, and SET, set_config() and a function's SET clause have only this hook in common. */
+void session_watch_seed(void)
+{
+	int n;
+	struct config_generic **all = compat_guc_variables(&n);
+
+	for (int i = 0; i < n; i++)
+		if (strcmp(all[i]->name, "seed") == 0)
+		{
+			next_assign_seed = ((struct config_real *) all[i])->assign_hook;
+			((struct config_real *) all[i])->assign_hook = assign_seed;
+		}
 }
 
 /* The rewrite counts its rows for a table that no longer exists at the commit. */
@@ -61,8 +78,6 @@ void pins_note_utility(const Node *statement)
 {
 	if (IsA(statement, LoadStmt))
 		pins_set_permanent(PIN_LIBRARY);
-	else if (sets_seed(statement))
-		pins_set_permanent(PIN_SEED);
 	else if (makes_table_unlogged(statement))
 		pins_set_permanent(PIN_LOCAL_ROWS);
 	is_suspected |= IsA(statement, ListenStmt) ||

@@ -12,6 +12,7 @@
 
 #include "catalog/pg_authid.h"
 #include "libpq/pqformat.h"
+#include "storage/ipc.h"
 #include "storage/procarray.h"
 #include "tcop/pquery.h"
 #include "utils/acl.h"
@@ -26,6 +27,8 @@
 #include "store/shared/settings.h"
 
 #define ARRIVAL_POLL_MS 20
+/* How long an ID stays ambiguous after one of its sessions has ended.  Later on it counts as reused, as it could be on any server. */
+#define NAMESAKE_MS 60000
 
 /* The last statements of this backend that have read the IDs of this server's processes, and its own. */
 static TimestampTz listing_statement = 0;
@@ -39,6 +42,39 @@ static bool was_told(PrimaryBackend *backend, uint32 pid)
 		if (pg_atomic_read_u32(&backend->told_pids[i]) == pid)
 			return true;
 	return false;
+}
+
+/* Whether the backend runs the session of that process of this server, which therefore is no other session. */
+static bool is_relayed_by(PrimaryBackend *backend, uint32 pid)
+{
+	return pg_atomic_read_u32(&backend->relay_node) == (uint32) paxoskv_node_id &&
+		   pg_atomic_read_u32(&backend->told_pids[0]) == pid;
+}
+
+/* A signal that is meant for this session may be on its way, and must not hit another one that has the same ID. */
+static void warn_namesakes(int code, Datum argument)
+{
+	PrimaryBackend *own = primary_own_backend();
+
+	for (int place = 0; place < TOLD_PIDS; place++)
+	{
+		uint32 pid = pg_atomic_read_u32(&own->told_pids[place]);
+
+		for (int i = 0; i < MaxBackends && pid != 0 && !is_relayed_by(own, pid); i++)
+		{
+			PrimaryBackend *other = &primary_board->backends[i];
+			uint32 current = pg_atomic_read_u32(&other->pid);
+
+			if (other != own && current != 0 && (current == pid || was_told(other, pid)))
+				pg_atomic_write_u64(&other->namesake_left_ms, boot_clock_ms());
+		}
+	}
+}
+
+void process_ids_begin(void)
+{
+	pg_atomic_write_u64(&primary_own_backend()->namesake_left_ms, 0);
+	before_shmem_exit(warn_namesakes, (Datum) 0);
 }
 
 /* A client is most likely to remember the first IDs and the latest one, so a full list replaces its last entry. */
@@ -130,11 +166,19 @@ static List *find_sessions(int pid)
 		if (current == 0 || current == pid || !was_told(backend, (uint32) pid) ||
 			!may_signal(GetPGProcByNumber(i)))
 			continue;
-		if (pg_atomic_read_u32(&backend->relay_node) != (uint32) paxoskv_node_id ||
-			pg_atomic_read_u32(&backend->told_pids[0]) != (uint32) pid)
+		if (!is_relayed_by(backend, (uint32) pid))
 			found = lappend_int(found, current);
 	}
 	return found;
+}
+
+/* Returns the entry of the process that really has the ID, or NULL if there is none that the caller may signal. */
+static PrimaryBackend *find_process(int pid)
+{
+	const PGPROC *process = BackendPidGetProc(pid);
+
+	return process != NULL && may_signal(process) ? &primary_board->backends[process - ProcGlobal->allProcs]
+												  : NULL;
 }
 
 /*
@@ -143,15 +187,22 @@ static List *find_sessions(int pid)
  */
 static bool may_mean_process(int pid)
 {
-	const PGPROC *process = BackendPidGetProc(pid);
-	PrimaryBackend *backend;
+	PrimaryBackend *backend = find_process(pid);
 
-	if (process == NULL || !may_signal(process))
-		return false;
-	backend = &primary_board->backends[process - ProcGlobal->allProcs];
-	return pg_atomic_read_u64(&primary_board->listing_term) == term_of_session() || !is_routed() ||
-		   has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND) ||
-		   pg_atomic_read_u32(&backend->relay_node) == 0 || was_told(backend, (uint32) pid);
+	return backend != NULL &&
+		   (pg_atomic_read_u64(&primary_board->listing_term) == term_of_session() || !is_routed() ||
+			has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND) ||
+			pg_atomic_read_u32(&backend->relay_node) == 0 || was_told(backend, (uint32) pid));
+}
+
+/* A session that is not an application's has no use for the IDs that relays issue. */
+static bool may_mean_ended_session(int target)
+{
+	PrimaryBackend *backend = find_process(target);
+	uint64 left_ms = backend != NULL ? pg_atomic_read_u64(&backend->namesake_left_ms) : 0;
+
+	return left_ms != 0 && pg_atomic_read_u32(&backend->pid) != 0 && is_routed() &&
+		   boot_clock_ms() < left_ms + NAMESAKE_MS;
 }
 
 static bool are_sessions_arriving(void)
@@ -160,44 +211,56 @@ static bool are_sessions_arriving(void)
 }
 
 /*
- * Idle sessions reach a new primary late.  An application's termination waits for all of them, because any could have the ID.  A cancel is
- * urgent and meant for a busy session, so it waits only while nothing matches.
+ * Replaces the ID by that of its session's backend, or returns false if the session has gone.  Idle sessions reach a new primary late, and
+ * an application's call waits for all of them, because any could have the ID.
  */
-static int find_target(int pid, bool is_termination)
+static bool find_target(int *target)
 {
+	int pid = *target;
 	TimestampTz statement = current_statement();
 	List *sessions;
 
 	if (pid <= 0 || primary_active_term() == 0 || (pid == MyProcPid && own_id_statement == statement) ||
 		(listing_statement == statement && BackendPidGetProc(pid) != NULL))
-		return pid;
-	while (are_sessions_arriving() &&
-		   ((is_termination && is_routed()) || (find_sessions(pid) == NIL && !may_mean_process(pid))))
+		return true;
+	while (are_sessions_arriving() && (is_routed() || (find_sessions(pid) == NIL && !may_mean_process(pid))))
 		term_sleep(ARRIVAL_POLL_MS);
 	sessions = find_sessions(pid);
-	if (sessions == NIL)
-		return pid;
-	if (list_length(sessions) > 1 || may_mean_process(pid))
+	if (sessions == NIL && find_process(pid) != NULL && !may_mean_process(pid))
+	{
+		ereport(WARNING, (errmsg("no session has been given process ID %d", pid),
+						  errhint("Select the process ID from pg_stat_activity in the same statement.")));
+		return false;
+	}
+	if (sessions != NIL)
+		*target = linitial_int(sessions);
+	if (list_length(sessions) + may_mean_process(pid) > 1 || may_mean_ended_session(*target))
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_CARDINALITY_VIOLATION), errmsg("process ID %d is ambiguous", pid),
 			 errdetail("Several sessions have been given this ID, by different nodes. None was signaled."),
 			 errhint("Select the process ID from pg_stat_activity in the same statement, or send a cancel "
 					 "request.")));
-	return linitial_int(sessions);
+	return true;
 }
 
 /* ---------------------------------------------------------------- replacing the built-in functions */
 
 static Datum cancel_session(PG_FUNCTION_ARGS)
 {
-	return DirectFunctionCall1(pg_cancel_backend, Int32GetDatum(find_target(PG_GETARG_INT32(0), false)));
+	int pid = PG_GETARG_INT32(0);
+
+	return find_target(&pid) ? DirectFunctionCall1(pg_cancel_backend, Int32GetDatum(pid))
+							 : BoolGetDatum(false);
 }
 
 static Datum terminate_session(PG_FUNCTION_ARGS)
 {
-	return DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(find_target(PG_GETARG_INT32(0), true)),
-							   PG_GETARG_DATUM(1));
+	int pid = PG_GETARG_INT32(0);
+
+	return find_target(&pid)
+			   ? DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(pid), PG_GETARG_DATUM(1))
+			   : BoolGetDatum(false);
 }
 
 /*

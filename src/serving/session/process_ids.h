@@ -13,6 +13,8 @@ extern void process_ids_install(void);
 /* For each function that a statement is about to call, in any process. */
 extern void process_ids_note_function(Oid function);
 
+/* Once, when this backend has been bound to the term, or is about to resume a session. */
+extern void process_ids_begin(void);
 /* Adds an ID of the session that this backend runs, beginning with that of its login.  Returns whether it is new. */
 extern bool process_ids_add(uint32 pid);
 extern void process_ids_save(StringInfo record);

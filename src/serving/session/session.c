@@ -40,9 +40,11 @@ const DoomedReason lost_transaction = {"transaction was rolled back because the 
 
 static void (*ready_callback)(void);
 static bool has_copy_ended;
+/* The last message for the client since the last flush.  See flush(). */
+static char last_reply = REPLY_READY_FOR_QUERY;
 
 static bool before_reply(char type, const char *body, size_t length);
-static void after_flush(void);
+static int flush(void);
 
 /* ---------------------------------------------------------------- reports */
 
@@ -51,6 +53,9 @@ void tracking_send_report(enum report_kind kind, const void *body, size_t length
 	char report[1 + CONVERSATION_TAG_MAX];
 
 	Assert(length < sizeof(report));
+	/* The flush that follows these is not for the client. */
+	if (kind == REPORT_COMMIT || kind == REPORT_LOST)
+		last_reply = REPLY_READY_FOR_QUERY;
 	report[0] = (char) kind;
 	memcpy(report + 1, body, length);
 	replies_send(RELAY_MESSAGE, report, 1 + length);
@@ -241,7 +246,9 @@ static bool before_ready(char transaction_status)
 	tracking.is_silent = false;
 	if (tracking.greetings > 0)
 	{
-		tracking.greetings--;
+		/* The flush that ends the login is reported, so that the relay knows that the later ones will be. */
+		if (--tracking.greetings == 0)
+			last_reply = '\0';
 		return is_sent;
 	}
 	if (is_own)
@@ -311,8 +318,9 @@ static bool before_error(const char *body)
 static bool before_reply_after_copy(char type, const char *body, size_t length)
 {
 	if (type == REPLY_READY_FOR_QUERY)
-		replies_set_tracker(before_reply, ready_callback, after_flush);
-	else if (has_copy_ended && strchr("123tTnDCGH", type) != NULL)
+		replies_set_tracker(before_reply, ready_callback, flush);
+	else if (has_copy_ended &&
+			 (strchr("123tTnDCGHI", type) != NULL || (type == REPLY_ERROR && debug_query_string != NULL)))
 		pins_set_permanent(PIN_PIPELINED_COPY);
 	has_copy_ended |= type == REPLY_COMMAND_COMPLETE;
 	return before_reply(type, body, length);
@@ -323,12 +331,13 @@ static pg_noinline void note_copy_from_client(void)
 {
 	has_copy_ended = false;
 	if (tracking_is_relayed() && ActivePortal != NULL && ActivePortal->visible)
-		replies_set_tracker(before_reply_after_copy, ready_callback, after_flush);
+		replies_set_tracker(before_reply_after_copy, ready_callback, flush);
 }
 
 /* To inline its first test above, the compiler would split this function, which adds a call to every reply. */
 static pg_noinline bool before_reply(char type, const char *body, size_t length)
 {
+	last_reply = type;
 	if (!tracking.is_tracked || type == 'D')
 		return true;
 	if (tracking.progress <= PROGRESS_PREPARES)
@@ -403,6 +412,20 @@ static void after_flush(void)
 	replies_unread("S\0\0\0\4", 5);
 }
 
+/* The relay holds the last bytes back until it learns of a flush.  It knows that one follows each ReadyForQuery and each error. */
+static int flush(void)
+{
+	int result;
+
+	if (last_reply != REPLY_READY_FOR_QUERY && last_reply != REPLY_ERROR && tracking_is_relayed() &&
+		tracking.greetings == 0)
+		tracking_send_report(REPORT_FLUSHED, "", 0);
+	last_reply = REPLY_READY_FOR_QUERY;
+	if ((result = replies_flush()) == 0)
+		after_flush();
+	return result;
+}
+
 void session_track(uint64 ticket, uint32 login_pid, SessionStart start, void (*after_ready)(void))
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
@@ -417,8 +440,9 @@ void session_track(uint64 ticket, uint32 login_pid, SessionStart start, void (*a
 	tracking.settings = makeStringInfo();
 	MemoryContextSwitchTo(context);
 	prepared_begin_tracking();
+	process_ids_begin();
 	if (start == START_NEW)
 		(void) process_ids_add(login_pid);
 	ready_callback = after_ready;
-	replies_set_tracker(before_reply, after_ready, after_flush);
+	replies_set_tracker(before_reply, after_ready, flush);
 }

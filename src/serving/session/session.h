@@ -7,6 +7,7 @@
  *	 handover.c	 gives the session up, and resumes it on the next primary
  *	 effects.c	 lets the relay find out from the log what an unanswered request has done
  *	 pins.c		 finds state that cannot move
+ *	 builtins.c	 knows which built-in functions have state or effects
  *	 variables.c saves and restores the settings
  *	 defaults.c	 does the same for their defaults
  *	 process_ids.c finds a session by the process IDs that its client knows
@@ -51,6 +52,8 @@ extern void session_depart(RecordSink sink);
  * has read a Sync, which a Parse of the unnamed statement may precede. */
 extern void session_resume(StringInfo state, bool awaits_sync);
 
+/* In the postmaster. */
+extern void session_watch_seed(void);
 /* For hooks.c.  NULL stands for a query. */
 extern void session_check_statement(const Node *utility);
 extern void session_note_query(const QueryDesc *query);

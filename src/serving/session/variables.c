@@ -15,6 +15,7 @@
 #include "pg_compat.h"
 #include "store/client/replies.h"
 #include "serving/session/records.h"
+#include "store/shared/settings.h"
 
 /* ---------------------------------------------------------------- saving */
 
@@ -36,6 +37,18 @@ const char *variables_exact_value(struct config_generic *setting, const union co
 													 : *((struct config_enum *) setting)->variable);
 	}
 	return NULL;
+}
+
+/*
+ * In physical mode, a role has the same OID on all nodes, and its name may have been given to another role since it was set.  So an entry
+ * with the OID, which begins the "extra" of both settings, precedes the one with the name.  Release 0.6.0 uses only the last entry.
+ */
+static void save_role_oid(const char *name, const Oid *extra, StringInfo record)
+{
+	if (!paxoskv_physical || extra == NULL || !OidIsValid(*extra))
+		return;
+	record_add_text(record, name);
+	record_add_text(record, psprintf("%u", *extra));
 }
 
 /* Apart from the session authorization and the role, RESET ALL skips only the random seed and the settings of the current transaction. */
@@ -60,6 +73,12 @@ static void save(struct config_generic *setting, StringInfo record)
 		value = "none";
 	if (value == NULL)
 		return;
+	if (is_identity && strcmp(value, "none") != 0)
+		save_role_oid(setting->name,
+					  is_local    ? stack->prior.extra
+					  : is_masked ? stack->masked.extra
+								  : setting->extra,
+					  record);
 	record_add_text(record, setting->name);
 	record_add_text(record, value);
 }
@@ -121,6 +140,12 @@ static bool restore(const char *name, const char *value, int error_level)
 		   0;
 }
 
+/* Returns the role's present name, if the record has had its OID.  Raises an error if it has been dropped. */
+static const char *name_of_role(const char *oid, const char *saved_name)
+{
+	return oid != NULL ? GetUserNameFromId(atooid(oid), false) : saved_name;
+}
+
 /*
  * The session authorization and the role come last, because they may give up privileges.  They may also add some, so refused settings are
  * tried again after them.
@@ -137,9 +162,9 @@ void variables_restore(StringInfo record)
 		const char *value = pq_getmsgrawstring(record);
 
 		if (strcmp(name, "session_authorization") == 0)
-			authorization = value;
+			authorization = name_of_role(authorization, value);
 		else if (strcmp(name, "role") == 0)
-			role = value;
+			role = name_of_role(role, value);
 		else if (!restore(name, value, DEBUG1))
 		{
 			record_add_text(refused, name);

@@ -99,8 +99,8 @@ extern uint64 client_wait_for_read(ReadLevel level);
  * physical mode, it makes only the control state current, and not the tables.
  */
 extern bool client_try_sync(uint64 deadline);
-/* Waits until this node has applied the slot, but returns without an error at the deadline, or as soon as apply cannot go on. */
-extern void client_try_await_applied(uint64 slot, uint64 deadline);
+/* Waits until this node has applied the slot, but gives up at the deadline, or as soon as apply cannot go on.  Returns false if the tables may lack it. */
+extern bool client_try_await_applied(uint64 slot, uint64 deadline);
 /* Waits briefly until the applied slot covers all that this node has committed as the primary (M45).  Never fails. */
 extern void client_await_early_commits(void);
 

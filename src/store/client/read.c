@@ -295,18 +295,28 @@ bool client_try_sync(uint64 deadline)
 	return is_answered && await_applied(&paxos_shared->applied_slot, slot, deadline, false);
 }
 
-static bool can_apply(void)
+static bool may_have_tables(void)
 {
-	const ApplyReport *report = &paxos_shared->report;
 	bool result;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	result = !report->stopped && (report->database == DATABASE_UNKNOWN || report->database == DATABASE_READY);
+	result =
+		paxos_shared->report.database == DATABASE_UNKNOWN || paxos_shared->report.database == DATABASE_READY;
 	LWLockRelease(paxos_shared->status_lock);
 	return result;
 }
 
-void client_try_await_applied(uint64 slot, uint64 deadline)
+static bool can_apply(void)
+{
+	bool is_stopped;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	is_stopped = paxos_shared->report.stopped;
+	LWLockRelease(paxos_shared->status_lock);
+	return !is_stopped && may_have_tables();
+}
+
+bool client_try_await_applied(uint64 slot, uint64 deadline)
 {
 	shmem_await_slot(slot);
 	while (pg_atomic_read_u64(&paxos_shared->applied_slot) < slot && can_apply() &&
@@ -314,6 +324,7 @@ void client_try_await_applied(uint64 slot, uint64 deadline)
 		(void) ConditionVariableTimedSleep(&paxos_shared->applied_cv, APPLY_POLL_MS,
 										   compat_wait_event("PaxoskvApplied"));
 	ConditionVariableCancelSleep();
+	return pg_atomic_read_u64(&paxos_shared->applied_slot) >= slot || !may_have_tables();
 }
 
 /* If apply is stuck, a session waits only once. */
@@ -324,7 +335,7 @@ void client_await_early_commits(void)
 
 	if (slot <= awaited)
 		return;
-	client_try_await_applied(slot, clock_ms() + EARLY_COMMITS_WAIT_MS);
+	(void) client_try_await_applied(slot, clock_ms() + EARLY_COMMITS_WAIT_MS);
 	awaited = slot;
 }
 

@@ -3,6 +3,8 @@
  */
 #include "postgres.h"
 
+#include <netinet/tcp.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include "miscadmin.h"
@@ -12,6 +14,7 @@
 #include "pg_compat.h"
 #include "store/client/port.h"
 #include "store/client/replies.h"
+#include "store/shared/clock.h"
 
 static const PQcommMethods *next_methods = NULL;
 static PQcommMethods methods;
@@ -21,7 +24,6 @@ static ReplyListener reply_listener = NULL;
 static ReplyGate reply_gate = NULL;
 static ReplyGate tracker_gate = NULL;
 static void (*tracker_after_ready)(void) = NULL;
-static void (*tracker_after_flush)(void) = NULL;
 
 static int put_message(char type, const char *body, size_t length)
 {
@@ -45,13 +47,9 @@ static int put_message(char type, const char *body, size_t length)
 	return result;
 }
 
-static int flush(void)
+int replies_flush(void)
 {
-	int result = next_methods->flush();
-
-	if (result == 0)
-		tracker_after_flush();
-	return result;
+	return next_methods->flush();
 }
 
 static void install(void)
@@ -88,11 +86,10 @@ void replies_set_gate(ReplyGate gate)
 	install();
 }
 
-void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), void (*after_flush)(void))
+void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), int (*flush)(void))
 {
 	tracker_gate = gate;
 	tracker_after_ready = after_ready;
-	tracker_after_flush = after_flush;
 	install();
 	methods.flush = flush;
 }
@@ -222,5 +219,23 @@ bool replies_wait_for_client(long timeout_ms)
 	if ((event.events & WL_LATCH_SET) == 0)
 		return true;
 	ResetLatch(MyLatch);
+	return false;
+}
+
+bool replies_await_hangup(int timeout_ms)
+{
+	struct pollfd peer = {MyProcPort->sock, POLLRDHUP, 0};
+	uint64 deadline = clock_ms() + (uint64) timeout_ms;
+	struct tcp_info info;
+	socklen_t length = sizeof(info);
+
+	if (getsockopt(peer.fd, IPPROTO_TCP, TCP_INFO, &info, &length) != 0)
+		return false;
+	if (info.tcpi_state != TCP_ESTABLISHED)
+		return info.tcpi_state == TCP_CLOSE_WAIT;
+	(void) shutdown(peer.fd, SHUT_WR);
+	for (uint64 now = clock_ms(); now < deadline; now = clock_ms())
+		if (poll(&peer, 1, (int) (deadline - now)) > 0)
+			return (peer.revents & POLLERR) == 0;
 	return false;
 }

@@ -33,8 +33,10 @@ extern void replies_set_listener(ReplyListener listener);
 extern void replies_set_gate(ReplyGate gate);
 /* Sets or removes a second filter, which goes first.  The other one does not see the messages that it replaces. */
 extern void replies_set_override(ReplyFilter filter);
-/* For a session that can move: a second gate after that one, and what is called last after each ReadyForQuery and flush. */
-extern void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), void (*after_flush)(void));
+/* For a session that can move: a second gate after that one, what is called last after each ReadyForQuery, and a replacement of pq_flush(). */
+extern void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), int (*flush)(void));
+/* The server's own pq_flush(), for that replacement. */
+extern int replies_flush(void);
 /* Sends a message that none of them sees. */
 extern void replies_send(char type, const char *body, size_t length);
 /* Likewise, but never waits, and then shuts the connection down. */
@@ -45,6 +47,12 @@ extern void replies_send_last(char type, const char *body, size_t length);
  * passed; true if it is time to return to the server, usually because the client has sent something.
  */
 extern bool replies_wait_for_client(long timeout_ms);
+
+/*
+ * For a process that is exiting: ends the output, and returns whether the peer has closed its end of the TCP connection in time.  If the
+ * connection has been reset or has timed out, nothing is known about the peer, and the result is false.
+ */
+extern bool replies_await_hangup(int timeout_ms);
 
 /* The size of the server's receive buffer. */
 #define UNREAD_BYTES_MAX 8192

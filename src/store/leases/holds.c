@@ -20,18 +20,26 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "store/client/replies.h"
 #include "store/leases/holds.h"
 #include "store/leases/wait.h"
+#include "store/shared/clock.h"
 #include "store/shared/lease_holds.h"
+#include "store/shared/primary_board.h"
+#include "store/shared/settings.h"
 
 /* The last field of the lock tags.  Advisory locks have 1 and 2, tickets 16 and prepared transactions 17. */
 #define TAG_HOLDER 18
 #define TAG_KEEPER 20
 
+/* In election timeouts. */
+#define TTL_OF_CONNECTION 10
+
 /* A holder's id has its pid in the upper half, and a random number in the lower one. */
 #define HOLDER_PID(holder) ((int) ((holder) >> 32))
 
 static uint64 my_holder = 0;
+static bool is_relayed = false;
 /* This connection's entries, including those that the keeper has removed. */
 static uint64 my_entries = 0;
 /* The entry that lease_hold_confirm() has not been called for yet; the keeper never removes it. */
@@ -88,9 +96,41 @@ bool lease_keeper_runs(void)
 
 /* ---------------------------------------------------------------- the connection */
 
+uint64 lease_connection_ttl_ms(void)
+{
+	return TTL_OF_CONNECTION * (uint64) paxoskv_election_timeout;
+}
+
+static void keep_holds_until(uint64 time_ms)
+{
+	LeaseHoldEntry *entry;
+	HASH_SEQ_STATUS all;
+
+	LWLockAcquire(lease_holds_lock, LW_EXCLUSIVE);
+	hash_seq_init(&all, lease_holds);
+	while ((entry = hash_seq_search(&all)) != NULL)
+		if (entry->holder == my_holder)
+			entry->kept_until_ms = time_ms;
+	LWLockRelease(lease_holds_lock);
+}
+
+/*
+ * K8: the end of a relayed session says nothing about its client, which may still be connected to a node that is frozen or cut off.  So
+ * its leases last for their TTL, unless the relay shows that it knows by closing the connection.  Its other locks do not wait for that.
+ */
+static void before_exit_of_connection(int code, Datum argument)
+{
+	if (!is_relayed || my_entries == 0)
+		return;
+	LWLockReleaseAll();
+	keep_holds_until(boot_clock_ms() + lease_connection_ttl_ms());
+}
+
 /* Its advisory locks have been released by now. */
 static void on_exit_of_connection(int code, Datum argument)
 {
+	if (is_relayed && my_entries > 0 && replies_await_hangup(paxoskv_election_timeout))
+		keep_holds_until(0);
 	LWLockAcquire(lease_holds_lock, LW_EXCLUSIVE);
 	(void) hash_search(lease_holds, unconfirmed, HASH_REMOVE, NULL);
 	LWLockRelease(lease_holds_lock);
@@ -105,8 +145,12 @@ static void become_holder(void)
 	LOCKTAG tag;
 
 	if (!registered)
+	{
+		before_shmem_exit(before_exit_of_connection, 0);
 		on_shmem_exit(on_exit_of_connection, 0);
+	}
 	registered = true;
+	is_relayed |= pg_atomic_read_u32(&primary_own_backend()->relay_node) != 0;
 	if (!pg_strong_random(&random, sizeof(random)))
 		ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not generate random bytes")));
 	my_holder = (uint64) MyProcPid << 32 | random;
@@ -176,6 +220,7 @@ static bool add_hold(const char *lease, LeaseHold hold)
 		entry->holds = 0;
 		entry->holder = my_holder;
 		entry->number = 0;
+		entry->kept_until_ms = 0;
 		entry->transaction = GetCurrentTransactionStartTimestamp();
 		entry->since = GetCurrentTimestamp();
 		strlcpy(unconfirmed, lease, sizeof(unconfirmed));
@@ -310,7 +355,14 @@ bool lease_is_held(const char *lease)
 {
 	LeaseHoldEntry entry = entry_of(lease);
 
-	return (entry.holds & HOLD_LIFE) != 0 && is_alive(entry.holder);
+	/* The entry is read again, because its holder may have exited since. */
+	return (entry.holds & HOLD_LIFE) != 0 &&
+		   (is_alive(entry.holder) || boot_clock_ms() < entry_of(lease).kept_until_ms);
+}
+
+bool lease_has_holds(const char *lease)
+{
+	return entry_of(lease).holds != 0;
 }
 
 int lease_end_holders(void)

@@ -16,6 +16,9 @@ typedef enum LeaseHold
 	HOLD_MARK = 2  /* it lives by its ttl; the connection may end it with paxos_unlock() */
 } LeaseHold;
 
+/* The TTL of a lease that lives with its connection. */
+extern uint64 lease_connection_ttl_ms(void);
+
 /* ---- backends */
 
 /* 54000: this node has too many. */
@@ -48,8 +51,10 @@ extern LeaseSession *lease_sessions(int *count);
 /* ---- the lease keeper */
 
 extern void lease_keeper_announce(void);
-/* Whether a live connection of this server has HOLD_LIFE. */
+/* Whether a connection of this server has HOLD_LIFE, and its client may still be there. */
 extern bool lease_is_held(const char *lease);
+/* Whether a connection has taken the lease since this server started, and has not released it. */
+extern bool lease_has_holds(const char *lease);
 /* Terminates all connections that have a HOLD_LIFE, and returns their number. */
 extern int lease_end_holders(void);
 /* Removes the holds of leases that have ended. */

@@ -51,6 +51,8 @@ typedef struct LeaseWorker
 {
 	KnownLeases known;
 	struct lease_clock clock;
+	uint64 start_ms;   /* boot_clock_ms() when this process started, */
+	uint64 start_slot; /* and the chosen slot at that time */
 	uint64 turn_ms;    /* boot_clock_ms() of the last turn */
 	uint64 asked_ms;   /* when it asked to keep this node's connections alive; 0: it has its answer */
 	uint64 chosen_ms;  /* the last such time whose command was chosen */
@@ -213,6 +215,13 @@ static bool is_held_by_intent(const LeaseWorker *worker, const KnownLease *lease
 	return false;
 }
 
+/* K8: a restart has lost the holds, but the clients of relayed sessions may not have heard of it. */
+static bool may_have_former_holder(const LeaseWorker *worker, const KnownLease *lease)
+{
+	return paxoskv_physical && lease->revision <= worker->start_slot &&
+		   worker->turn_ms < worker->start_ms + lease->ttl_ms && !lease_has_holds(lease->name);
+}
+
 /* Those that have ended by now, up to BATCH, except those that the intents hold; notes whether connections here have any that live. */
 static int find_ended(LeaseWorker *worker, const struct shard_holdings *intents, KnownLease **ended,
 					  bool *run_out)
@@ -233,12 +242,13 @@ static int find_ended(LeaseWorker *worker, const struct shard_holdings *intents,
 	{
 		bool is_here = lease->node_id == (uint32) paxoskv_node_id;
 		bool is_held = is_here && lease_is_held(lease->name);
+		bool is_given_up = is_here && !is_held && !may_have_former_holder(worker, lease);
 		bool is_over = worker->leads && has_run_out(worker, lease);
 
 		has_own |= is_here;
 		has_holders |= is_held;
 		worker->has_long |= lease_is_long(lease->ttl_ms);
-		if (n == BATCH || !(is_over || (is_here && !is_held)) || is_held_by_intent(worker, lease, intents))
+		if (n == BATCH || !(is_over || is_given_up) || is_held_by_intent(worker, lease, intents))
 			continue;
 		run_out[n] = is_over;
 		ended[n++] = lease;
@@ -403,6 +413,8 @@ void paxoskv_lease_main(Datum arg)
 	worker_start(wait_for_database);
 	/* K8: the keeper must not wait long for an intent, because it renews no leases meanwhile. */
 	command_retry_limit_ms = 2 * BUSY_MS;
+	worker.start_ms = boot_clock_ms();
+	worker.start_slot = pg_atomic_read_u64(&paxos_shared->chosen_slot);
 	known_create(&worker.known);
 	lease_keeper_announce();
 	worker_loop(take_turn, &worker);

@@ -18,7 +18,6 @@
 #include "store/shared/shmem.h"
 
 /* In election timeouts. */
-#define TTL_OF_CONNECTION 10
 #define TTL_LONG 60
 
 /* ---------------------------------------------------------------- terms */
@@ -27,8 +26,7 @@ struct lease_terms lease_terms_of(uint64 ttl_ms)
 {
 	if (ttl_ms > 0)
 		return (struct lease_terms){.ttl_ms = ttl_ms};
-	return (struct lease_terms){.ttl_ms = TTL_OF_CONNECTION * (uint64) paxoskv_election_timeout,
-								.node_id = (uint32) paxoskv_node_id};
+	return (struct lease_terms){.ttl_ms = lease_connection_ttl_ms(), .node_id = (uint32) paxoskv_node_id};
 }
 
 bool lease_is_long(uint64 ttl_ms)

@@ -23,6 +23,7 @@ typedef struct LeaseHoldEntry
 	uint64 number;           /* of the lease; 0 until the command that begins it has been applied */
 	TimestampTz transaction; /* start time of the transaction that took it */
 	TimestampTz since;       /* when it was taken; for a lock that was waited for, when the wait ended */
+	uint64 kept_until_ms;    /* K8: by boot_clock_ms(); until then HOLD_LIFE outlasts the connection */
 } LeaseHoldEntry;
 
 extern HTAB *lease_holds;

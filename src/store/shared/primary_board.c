@@ -42,6 +42,7 @@ static void initialize_backend(PrimaryBackend *backend)
 	pg_atomic_init_u32(&backend->is_awaited, 0);
 	for (int i = 0; i < TOLD_PIDS; i++)
 		pg_atomic_init_u32(&backend->told_pids[i], 0);
+	pg_atomic_init_u64(&backend->namesake_left_ms, 0);
 	SpinLockInit(&backend->tickets.mutex);
 }
 

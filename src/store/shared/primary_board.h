@@ -121,6 +121,8 @@ typedef struct PrimaryBackend
 	pg_atomic_uint32 must_prepare;      /* the keeper: it is this session's turn to log in at the successor */
 	pg_atomic_uint32 is_awaited; /* set by the keeper, and reset when the transaction has ended (M40) */
 	pg_atomic_uint32 told_pids[TOLD_PIDS]; /* see serving/session/process_ids.h; 0 if unused */
+	pg_atomic_uint64
+		namesake_left_ms;   /* any process: when a session with one of this one's IDs has last ended */
 	dlist_node writer_link; /* in "writers" while is_writing is set; protected by the board's lock */
 	TicketBox tickets;
 } PrimaryBackend;

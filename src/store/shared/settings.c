@@ -58,6 +58,7 @@ bool paxoskv_replicate_definitions = false;
 int paxoskv_new_objects = NEW_OBJECTS_REPLICATED;
 char *paxoskv_transaction_id = "";
 bool paxoskv_relay = true;
+bool paxoskv_relay_server_access = false;
 bool paxoskv_read_only = false;
 char *paxoskv_relay_roles = "";
 char *paxoskv_sql_address = "";
@@ -397,6 +398,9 @@ static void define_primary_mode_settings(void)
 	DefineCustomBoolVariable("paxoskv.relay", "Allows this session to be relayed to the primary.", NULL,
 							 &paxoskv_relay, true, PGC_BACKEND, GUC_DISALLOW_IN_FILE | GUC_NOT_IN_SAMPLE,
 							 NULL, NULL, NULL);
+	define_bool(PGC_USERSET, "paxoskv.relay_server_access",
+				"Allows a relayed session to use the primary's files and to change its configuration.",
+				&paxoskv_relay_server_access, false);
 	DefineCustomBoolVariable(
 		"paxoskv.read_only", "Rejects this session's calls of paxoskv functions that change anything.", NULL,
 		&paxoskv_read_only, false, PGC_BACKEND, GUC_DISALLOW_IN_FILE | GUC_NOT_IN_SAMPLE, NULL, NULL, NULL);

@@ -59,6 +59,7 @@ extern bool paxoskv_replicate_definitions;
 extern int paxoskv_new_objects; /* a NewObjects */
 extern char *paxoskv_transaction_id;
 extern bool paxoskv_relay;
+extern bool paxoskv_relay_server_access;
 extern bool paxoskv_read_only;
 
 /* With a reload. */

@@ -97,7 +97,7 @@ sub dump_database
 	return "$logs/$database.$name";
 }
 
-my $cluster = PaxosKV::Physical->new(conf => $settings . "paxoskv.relay_roles = 'suite'\n");
+my $cluster = PaxosKV::Physical->new(conf => $settings . "paxoskv.relay_roles = 'suite'\npaxoskv.relay_server_access = on\n");
 create_role($cluster->node($cluster->primary));
 
 for my $suite (split ' ', $ENV{PAXOSKV_TEST_SUITES})
