@@ -715,8 +715,8 @@ void client_mark_transfer_unknown(void *detail)
 
 	if (!request_is_reporting_error())
 		return;
-	/* Drivers recognize a terminated session by its SQLSTATE, and 55000 is documented for a transfer that times out. */
-	if (code != ERRCODE_ADMIN_SHUTDOWN && code != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+	/* Drivers recognize a terminated session by its SQLSTATE. */
+	if (code != ERRCODE_ADMIN_SHUTDOWN)
 		errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
 	errdetail_internal("%s", (const char *) detail);
 	errhint("See leader_id and primary_id in paxos_status(). It is safe to repeat the call.");
