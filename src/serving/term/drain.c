@@ -98,6 +98,16 @@ static uint32 find_awaited(void)
 	return 0;
 }
 
+static void set_blocker(uint32 pid)
+{
+	if (pid != 0 && pid != awaiting.blocker)
+		ereport(
+			LOG,
+			(errmsg("paxoskv is waiting for the transaction of process %u before it transfers the primary",
+					pid)));
+	awaiting.blocker = pid;
+}
+
 bool drain_is_futile(void)
 {
 	return awaiting.n_back_offs >= DRAINS_MAX;
@@ -110,7 +120,7 @@ bool drain_await_transactions(bool is_ready)
 	if (drain_is_futile())
 		return false;
 	if (pid == 0 || boot_clock_ms() >= awaiting.since_ms + BLOCKER_MS)
-		awaiting.blocker = pid;
+		set_blocker(pid);
 	if (pid == 0 && awaiting.rounds_left == 1)
 	{
 		awaiting.rounds_left = 0;
@@ -259,7 +269,8 @@ bool drain_back_off(uint64 limit_ms)
 	if (draining.since_ms == 0 || (!is_stalled && now < draining.since_ms + limit_ms * 9 / 10))
 		return false;
 	begin_round(1);
-	if ((awaiting.blocker = find_awaited()) == 0)
+	set_blocker(find_awaited());
+	if (awaiting.blocker == 0)
 		return false;
 	drain_end();
 	awaiting.n_back_offs++;

@@ -14,6 +14,7 @@ our @EXPORT_OK = qw(await_blocker enter_drain);
 sub await_blocker
 {
 	my ($cluster, $primary, $pid) = @_;
+	return $cluster->wait_for_log($primary, qr/waiting for the transaction of process $pid /) if $cluster->isa('PaxosKV::Physical');
 	my $report = "SELECT value FROM paxoskv.kv WHERE key = 'primary/report/$primary'";
 	return $cluster->wait_for("a transfer that waits for process $pid", sub { $cluster->query($primary, $report) =~ / $pid$/ });
 }
@@ -23,7 +24,7 @@ sub enter_drain
 {
 	my ($cluster, $primary, $request, $before_drain) = @_;
 	my ($first, $second) = map { PaxosKV::Wire->new($cluster->node($primary)) } 1, 2;
-	my $begin = query('BEGIN; LOCK public.t IN ROW SHARE MODE');
+	my $begin = query('BEGIN; LOCK public.t IN ROW SHARE MODE; SELECT FROM public.t WHERE false FOR SHARE');
 	$first->ask($begin);
 	$request->();
 	await_blocker($cluster, $primary, $first->pid);

@@ -131,6 +131,16 @@ sub check
 	my %readers;
 	for my $wire (@sessions)
 	{
+		if (${ $wire->{node_has_retired} // \0 })
+		{
+			next if $wire->{has_ended}++;
+			# The drain may have let its last request finish.
+			my $end = outcome($wire);
+			$end = outcome($wire) if $end !~ /^ended/;
+			like($end, qr/^ended (?:57P01|40003)/, "$when: $wire->{name}, which has restarted");
+			waitpid delete $wire->{writer}, 0 if $wire->{writer};
+			next;
+		}
 		my @expected = map { ref eq 'ARRAY' ? @$_ : $_ } delete $wire->{answer} // ();
 		my @got = map { outcome($wire) } @expected;
 		waitpid delete $wire->{writer}, 0 if $wire->{writer};

@@ -5,6 +5,7 @@ use warnings;
 
 use IPC::Open2;
 use PaxosKV::Moving qw(ask);
+use PaxosKV::Serving qw(PHYSICAL);
 use Test::More;
 
 my @unshare = qw(unshare --map-current-user --keep-caps --pid --fork);
@@ -45,12 +46,12 @@ package IsolatedNode    ## no critic (RequireFilenameMatchesPackage)
 
 package IsolatedCluster
 {
-	use parent 'PaxosKV::Moving';
+	use parent 'PaxosKV::Serving';
 
 	sub add_node { my ($self, $id) = @_; return bless $self->SUPER::add_node($id), 'IsolatedNode'; }
 }
 
-my $cluster = IsolatedCluster->new;
+my $cluster = IsolatedCluster->moving;
 $cluster->change('CREATE ROLE other LOGIN IN ROLE apps');
 my $primary = 1;
 my $logins = 0;
@@ -89,6 +90,7 @@ is(terminate(3000, session(2, 3000, 3100), session(3, 3200, 3000)), 't ended ali
 is(terminate(4000, session(2, 4000, 4100), map { session(@$_, user => 'other') } [ 1, 4000, 4000 ], [ 3, 4000, 4200 ]),
 	't ended alive alive', "... as are another role's sessions");
 is(terminate(5000, session(2, 5000, 5000)), 't ended', 'a session does not collide with its own backend');
+is(terminate(5500, session(3, 5700, 5500)), 'f alive', 'the ID of a session that has gone hits nobody');
 
 my @pair = (session(2, 6000, 6100), session(3, 6200, 6000));
 my $name = ask($pair[1], 'SHOW application_name');
@@ -97,10 +99,15 @@ is(terminate(6000, @pair), '21000 alive alive', 'pg_backend_pid() makes the ID o
 is(outcomes("SELECT pg_terminate_backend(pid, 100000) FROM pg_stat_activity WHERE application_name = '$name'", @pair),
 	't alive ended', 'an ID from pg_stat_activity is not ambiguous');
 
+for my $case ([ 7000, 3, 7200, 7000 ], [ 7300, 1, 7300, 7300 ], [ 7500, 3, 7500, 7600 ])
 {
-	local $TODO = 'the primary does not know the IDs of sessions that have ended';
-	is(terminate(7000, session(3, 7200, 7000)), 'f alive', 'the ID of a session that has gone hits nobody');
+	my ($told, @namesake) = @$case;
+	@pair = (session(2, $told, $told + 50), session(@namesake));
+	shift @pair;
+	$cluster->wait_for_sessions(1, 'pid = ' . ($told + 50), 0);
+	is(terminate($told, @pair), '21000 alive', "an ID stays ambiguous after one of its sessions has ended: @namesake");
 }
+
 @pair = (session(2, 8000, 8100), session(3, 8200, 8000));
 like(outcomes('SELECT count(*) FROM pg_locks; SELECT pg_terminate_backend(8000, 100000)', @pair), qr/alive$/, 'an unrelated listing changes nothing');
 
@@ -109,9 +116,11 @@ $name = ask($pair[0], 'SHOW application_name');
 like(terminate(ask($cluster->wire(2), "SELECT pid FROM pg_stat_activity WHERE application_name = '$name'"), @pair),
 	qr/alive$/, 'an ID that another connection of a pool has listed hits no stranger');
 
-@pair = (session(1, 10000, 10000), session(2, 10000, 10100));
-my $moved = session(1, 11000, 11000);
-$cluster->transfer($primary = 2);
+@pair = (PHYSICAL ? session(3, 10000, 10200) : session(1, 10000, 10000), session(2, 10000, 10100));
+my $moved = PHYSICAL ? session(3, 11100, 11000) : session(1, 11000, 11000);
+ask($moved, 'SELECT pg_backend_pid()');
+$cluster->PaxosKV::Moving::transfer($primary = 2);
+is(outcomes('SELECT pg_cancel_backend(10000)'), '21000', 'a cancel waits for the idle sessions to arrive');
 is(terminate(10000, @pair), '21000 alive alive', 'an ID stays ambiguous right after a switchover');
 ask($moved, 'SELECT 1');
 is(terminate(11000, $moved, session(3, 11200, 11000)), 't ended alive', "an old primary's ID spares the new one's backend");

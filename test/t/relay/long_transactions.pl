@@ -5,30 +5,33 @@ use warnings;
 
 use PaxosKV::Drain qw(await_blocker enter_drain);
 use PaxosKV::Moving qw(ask outcome);
+use PaxosKV::Serving qw(PHYSICAL);
 use PaxosKV::Wire qw(query);
 use Test::More;
 
 # A session that was held would not be let go before the test times out.
-my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '1h'\n");
+my $cluster = PaxosKV::Serving->moving(conf => "paxoskv.commit_timeout = '1h'\n");
 my $insert = 'INSERT INTO t VALUES (1)';
 sub inserts { return join ', ', map { ask($_, $insert) } @_; }
 my $inserted = join ', ', ('INSERT 0 1') x 3;
 
 subtest 'a long query' => sub {
 	my @others = map { $cluster->wire($_) } 1 .. 3;
-	my $report = $cluster->wire(1);
+	my $report = $cluster->wire(PHYSICAL ? 3 : 1);
+	my $pid = ask($report, 'SELECT pg_backend_pid()');
 	$report->send(query('SELECT stall(1)'));
 	$cluster->wait_for_sessions(1, "wait_event = 'PgSleep'", 1);
 	my $caller = PaxosKV::Wire->new($cluster->node(2));
 	$caller->send(query('SELECT paxos_transfer_primary(2) > 0'));
-	await_blocker($cluster, 1, $report->pid);
+	await_blocker($cluster, 1, $pid);
 	is(inserts(@others), $inserted, 'holds up no other session');
-	my $error = $cluster->try(3, "SET paxoskv.commit_timeout = '2s'; SELECT paxos_transfer_primary(2)")->{err};
-	like($error, qr/Process ${\$report->pid} on node 1 did not finish.*unchanged/, '... makes an impatient caller give up');
+	my $error = $cluster->try(PHYSICAL ? 1 : 3, "SET paxoskv.commit_timeout = '2s'; SELECT paxos_transfer_primary(2)")->{err};
+	like($error, qr/Process $pid on node 1 did not finish.*unchanged/, '... makes an impatient caller give up');
 	outcome($caller);
 	$caller->send(query('SELECT paxos_transfer_primary(2) > 0'));
 	$report->cancel;
 	is(outcome($report) . outcome($caller) . ask($report, 'SHOW paxoskv.node_id'), '57014t2', '... and moves when it has ended');
+	$cluster->retire(1);
 };
 
 subtest 'logins during a drain' => sub {
@@ -37,7 +40,9 @@ subtest 'logins during a drain' => sub {
 	is(join(' ', map { $_->login->{state} } @new), '00000 00000 00000', 'do not wait for it');
 	$_->send(query('SHOW paxoskv.node_id')) for @new;
 	ask($blocker, 'COMMIT');
-	is(join(' ', map { outcome($_) } $caller, @new), 't 1 1 1', '... and their sessions move');
+	is(outcome($caller), 't', '... nor hold it up');
+	$cluster->retire(2);
+	is(outcome($_), 1, '... and their sessions move') for $cluster->survivors(@new);
 };
 
 subtest 'a long transaction that begins just before the drain' => sub {

@@ -4,11 +4,12 @@ use strict;
 use warnings;
 
 use PaxosKV::Moving qw(ask check outcome send_all);
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(message query parse prepared statement sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '100s'\ncpu_tuple_cost = 1.0000004\n");
+my $cluster = PaxosKV::Serving->moving(conf => "paxoskv.commit_timeout = '100s'\ncpu_tuple_cost = 1.0000004\n");
 my $all = [ 1, 2, 3 ];
 my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);
@@ -115,8 +116,9 @@ my @reported = (
 	check('at an idle point', @sessions);
 }
 
-# ---------------------------------------------------------------- early logins
+# ---------------------------------------------------------------- early logins, which physical mode lacks
 
+if (LOGICAL)
 {
 	my @sessions = $cluster->sessions([ 1, 3 ], 'an early login' => { login => { application_name => 'early' }, @lives });
 	# On a busy machine all early logins can time out, and only another transfer repeats them.
@@ -131,6 +133,7 @@ my @reported = (
 	check('after a withdrawn transfer', @sessions);
 }
 
+if (LOGICAL)
 {
 	my @sessions = $cluster->sessions([ 1, 3 ], 'NOLOGIN' => { login => { user => 'barred' }, after => [ 'SELECT 1' => qr/^ended .*not permitted/ ] });
 	my $caller = PaxosKV::Wire->new($cluster->node(1));
@@ -182,7 +185,7 @@ for my $case (
 {
 	my $name = $case->{name};
 	$cluster->change(join ';', 'GRANT reader TO tenant; ALTER ROLE tenant RESET ALL', map { "ALTER ROLE tenant SET $_" } @{ $case->{defaults} // [] });
-	my @login = (1, user => 'tenant', options => $case->{options} // '');
+	my @login = (PHYSICAL ? 3 : 1, user => 'tenant', options => $case->{options} // '');
 	my ($pooled, $customized) = map { $cluster->wire(@login, application_name => $_) } $name, 'customized';
 	ask($customized, "SET work_mem = '7MB'");
 	my ($settings, $work_mem) = map { ask($pooled, $_) } $show, 'SHOW work_mem';
@@ -216,16 +219,17 @@ for my $case (
 		}
 	}
 	$cluster->transfer(2);
-	is(ask($_->{wire}, $identity), $_->{before}, $_->{name}) for @sessions;
+	is(ask($_->{wire}, $identity), $_->{before}, $_->{name}) for grep { $cluster->survivors($_->{wire}) } @sessions;
 }
 
 # ---------------------------------------------------------------- switchovers
 
 {
 	my @sessions = $cluster->sessions($all, @reported);
-	my @stuck = $cluster->sessions([2], 'half a Flush' => { held => "H\0", after => [ "\0\0\4" . query('SELECT 1') => 1 ] });
+	# Only a primary that becomes a relay can move a session in the middle of a message.
+	my @stuck = $cluster->sessions([ LOGICAL ? 2 : () ], 'half a Flush' => { held => "H\0", after => [ "\0\0\4" . query('SELECT 1') => 1 ] });
 	send_all('held', @stuck);
-	$cluster->transfer($_) for 3, 2, 1;
+	$cluster->transfer($_) for PHYSICAL ? 1 : 3, 2, 1;
 	check('after three switchovers in a row', @sessions, @stuck);
 }
 
@@ -239,8 +243,11 @@ for my $case (
 
 {
 	my @sessions = $cluster->sessions([ 1, 2 ], 'a temporary table' => { login => { 'paxoskv.commit_timeout' => '10s' }, before => [ 'CREATE TEMP TABLE scratch (n int)', 'SELECT pg_sleep(1.1)' ] });
-	$cluster->node(1)->restart;
-	is($cluster->query(1, "SELECT count(*) FROM pg_class WHERE relname = 'scratch'"), 0, 'a shutdown drops temporary tables');
+	$cluster->stop(1);
+	$cluster->start(1);
+	$cluster->settle if PHYSICAL;
+	# In physical mode the handover can come first, which leaves them to autovacuum, as a crash would.
+	is($cluster->query(1, "SELECT count(*) FROM pg_class WHERE relname = 'scratch'"), 0, 'a shutdown drops temporary tables') if LOGICAL;
 	$cluster->transfer(1);
 }
 
@@ -266,6 +273,7 @@ for my $case (
 	check('after a crash', @sessions);
 	my $primary = ask($sessions[0], 'SHOW paxoskv.node_id');
 	$cluster->start(1);
+	$cluster->settle if PHYSICAL;
 	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 2);
 	$cluster->pause($primary);
 	$cluster->kill($primary);

@@ -4,11 +4,12 @@ use strict;
 use warnings;
 
 use PaxosKV::Moving qw(ask check send_all);
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(message query parse prepared statement execute sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new(tls => 1);
+my $cluster = PaxosKV::Serving->moving(tls => 1);
 my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);
 my @in_transaction = (before => ["BEGIN; $insert"]);
@@ -16,14 +17,16 @@ my @boss = (login => { user => 'boss' });
 my $marked = qr/^ended 08006: .*effect outside the replicated tables/;
 my $reply_lost = qr/^ended 08006: .*its reply was lost/;
 
-# Another database of node 3 stands for the world outside the cluster.
-my ($host, $port, $superuser) = ($cluster->node(3)->host, $cluster->node(3)->port, scalar getpwuid $<);
-$cluster->query(3, 'CREATE TABLE outside (n int)', database => 'template1');
-$cluster->query($_, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; CREATE TABLE own.t (n int)') for $cluster->ids;
+my $outside = PaxosKV::Node->new('outside');
+$outside->init;
+$outside->start;
+$outside->safe_psql('postgres', 'CREATE TABLE outside (n int)');
+my ($host, $port, $superuser) = ($outside->host, $outside->port, scalar getpwuid $<);
+$cluster->query($_, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; CREATE TABLE own.t (n int)') for LOGICAL ? $cluster->ids : ();
 $cluster->change(qq{
-	CREATE ROLE boss LOGIN SUPERUSER IN ROLE apps;
+	CREATE ROLE boss LOGIN SUPERUSER IN ROLE apps; ALTER ROLE boss SET paxoskv.relay_server_access = on;
 	CREATE EXTENSION dblink; CREATE EXTENSION postgres_fdw;
-	CREATE SERVER elsewhere FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '$host', port '$port', dbname 'template1');
+	CREATE SERVER elsewhere FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '$host', port '$port', dbname 'postgres');
 	CREATE USER MAPPING FOR boss SERVER elsewhere OPTIONS (user '$superuser');
 	CREATE TABLE routed (n int) PARTITION BY LIST (n);
 	CREATE FOREIGN TABLE outside PARTITION OF routed DEFAULT SERVER elsewhere;
@@ -95,7 +98,9 @@ my @running = (
 	'a request of 5 MB' => { stalled => "$insert RETURNING stall(1) -- " . 'x' x 5_000_000, answer => 't', @lives, rows => 1 },
 	'a request of 40 MB' => { stalled => "$insert RETURNING stall(1) -- " . 'x' x 40_000_000, answer => qr/^ended .*too large/, rows => 0 },
 	'half a reply' => { stalled => statement($insert) . message('H', '') . statement('SELECT stall(1)') . sync(), answer => qr/^ended .*already been sent/ },
-	map { ($_ => { @boss, stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } 'INSERT INTO own.t VALUES (1)',
+	map { ($_ => { @boss, stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } LOGICAL ? 'INSERT INTO own.t VALUES (1)' : (),
+	'SELECT pg_stat_reset()',
+	"SELECT pg_logical_emit_message(false, 'jobs', '')",
 	'NOTIFY jobs',
 	"SELECT pg_notify('jobs', '')",
 	"SELECT paxos_put('<#>', '')",
@@ -133,10 +138,10 @@ my @copying = (
 	$_->cancel for @canceled;
 	kill 'TERM', map { $_->pid } @terminated;
 	check('after a crash', @sessions, @canceled, @terminated);
-	is($cluster->query(3, 'SELECT count(*), count(DISTINCT n) FROM outside', database => 'template1'), '6|6', 'no outside effect is repeated');
+	is($outside->safe_psql('postgres', 'SELECT count(*), count(DISTINCT n) FROM outside'), '6|6', 'no outside effect is repeated');
 }
 
-sub restore_first_node { $cluster->start(1); return $cluster->transfer(1); }
+sub restore_first_node { $cluster->start(1) if !$cluster->is_up(1); return $cluster->transfer(1); }
 
 # ---------------------------------------------------------------- shutdowns
 
@@ -153,6 +158,8 @@ for my $mode (qw(fast immediate))
 	check("after a shutdown in $mode mode", @sessions);
 }
 
+# physical/moving_sessions.pl has a smart shutdown in that mode.
+if (LOGICAL)
 {
 	restore_first_node();
 	my @sessions = $cluster->sessions([ 1, 2, 3 ], @idle);
@@ -182,7 +189,7 @@ for my $mode (qw(fast immediate))
 	send_all('held', @sessions);
 	check('while the primary hangs', @sessions);
 	$cluster->resume(1);
-	$cluster->wait_for_sessions(1, "query LIKE 'relayed to%'", 1);
+	PHYSICAL ? $cluster->retire(1) : $cluster->wait_for_sessions(1, "query LIKE 'relayed to%'", 1);
 	check('when it is back', @direct, @sessions);
 }
 

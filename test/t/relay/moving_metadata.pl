@@ -6,23 +6,24 @@ use warnings;
 use IO::Select;
 use PaxosKV::Drain qw(enter_drain);
 use PaxosKV::Moving qw(ask check);
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(message parse prepared query statement sync);
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '20s'\n");
+my $cluster = PaxosKV::Serving->moving(conf => "paxoskv.commit_timeout = '20s'\n");
 
 sub oid_on { return $cluster->query($_[0], "SELECT '$_[1]'::regclass::oid"); }
 
 # Returns the OID that the node has just used up.
 sub take_oid { return $cluster->query($_[0], 'BEGIN; SET paxoskv.new_objects = local; SELECT lo_create(0); ROLLBACK'); }
 
-# Table b gets the OID on node 2 that table a has on node 1.
-take_oid(1) for 1 .. 30;
+# With the logical engine, table b gets the OID on node 2 that table a has on node 1.
+take_oid(1) for LOGICAL ? 1 .. 30 : ();
 $cluster->change('CREATE TABLE a (n int); GRANT ALL ON a TO app');
 my $oid = oid_on(1, 'a');
-1 while take_oid(2) < $oid - 1;
+1 while LOGICAL && take_oid(2) < $oid - 1;
 $cluster->change('CREATE TABLE b (n int); GRANT ALL ON b TO app');
-is(oid_on(2, 'b'), $oid, 'two tables have one OID');
+is(oid_on(2, 'b'), $oid, 'two tables have one OID') if LOGICAL;
 
 my @readers = map { $cluster->wire($_) } 1 .. 3;
 $_->ask(query('TABLE a')) for @readers;
@@ -38,17 +39,18 @@ my @sessions = $cluster->sessions(
 		after => [ message('B', pack 'Z* Z* n2 N/a n', '', 'p', 0, 1, '(5)', 0) . PaxosKV::Wire::execute() . sync() => 5 ]
 	},
 	'a composite parameter that was described' =>
-	  { before => [ parse('p', 'SELECT ($1::b).n') . message('D', "Sp\0") . sync() ], answer => qr/^ended 57P01: .*composite/ });
+	  { before => [ parse('p', 'SELECT ($1::b).n') . message('D', "Sp\0") . sync() ], PHYSICAL ? (after => [ 'SELECT 1' => 1 ]) : (answer => qr/^ended 57P01: .*composite/) });
 
 $cluster->transfer(2);
 check('after a switchover', @sessions);
-is(ask($_, prepared('p') . sync()), 7, 'a statement that was prepared without a Sync') for @preparers;
-for my $reader (@readers)
+is(ask($_, prepared('p') . sync()), 7, 'a statement that was prepared without a Sync') for $cluster->survivors(@preparers);
+for my $reader ($cluster->survivors(@readers))
 {
 	is($reader->ask(query('TABLE a'))->{table}, oid_on(2, 'a'), 'a result names its table');
-	is($reader->ask(query('TABLE b'))->{table}, 0, '... unless the client knows that OID as another');
+	is($reader->ask(query('TABLE b'))->{table}, PHYSICAL ? oid_on(2, 'b') : 0, '... unless the client knows that OID as another');
 }
 $cluster->transfer(1);
+@readers = $cluster->survivors(@readers);
 is($_->ask(query('TABLE a'))->{table}, $oid, 'back on the first node, the OID has its old meaning') for @readers;
 
 ask($readers[0], 'DECLARE c CURSOR WITH HOLD FOR SELECT 1');
@@ -61,7 +63,7 @@ is($cluster->query(1, 'SELECT count(*) FROM paxoskv.pinned_sessions'), 0, 'a Clo
 	my @tuned = (user => 'tuned', application_name => 'counted');
 	my @counted = (login => { application_name => 'counted' });
 	my @moving = $cluster->sessions(
-		[ 1, 2 ],
+		[ PHYSICAL ? 3 : 1, 2 ],
 		'the defaults of the login' => { login => {@tuned}, after => [ 'SHOW work_mem; RESET ALL; SHOW a.b' => '5MB, old' ] },
 		'... yield to the client' =>
 		  { login => { @tuned, work_mem => '7MB' }, before => ["SET a.b = 'own'"], after => [ 'SHOW work_mem; SHOW a.b' => '7MB, own' ] },
@@ -72,6 +74,9 @@ is($cluster->query(1, 'SELECT count(*) FROM paxoskv.pinned_sessions'), 0, 'a Clo
 	my $confusing = $cluster->wire(3);
 	ask($confusing, statement('COPY t FROM STDIN') . message('c', '') . statement('SELECT 1') . sync());
 	like($cluster->query(1, 'SELECT reason FROM paxoskv.pinned_sessions'), qr/COPY/, 'a session that its relay cannot follow is listed');
+	my $failing = $cluster->wire(3);
+	ask($failing, statement('COPY t FROM STDIN') . message('c', '') . statement('TABLE missing') . sync());
+	is($cluster->query(1, "SELECT count(*) FROM paxoskv.pinned_sessions WHERE reason ~ 'COPY'"), 2, '... also if the statement after its COPY has failed');
 
 	for my $id (2, 1)
 	{

@@ -6,12 +6,14 @@ use strict;
 use warnings;
 
 use IO::Select;
+use List::Util qw(uniq);
 use PaxosKV::Moving qw(ask check outcome send_all);
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(message query parse prepared statement sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new(tls => 1, conf => "paxoskv.commit_timeout = '100s'\n");
+my $cluster = PaxosKV::Serving->moving(tls => 1, conf => "paxoskv.commit_timeout = '100s'\n");
 my $all = [ 1, 2, 3 ];
 my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);
@@ -106,7 +108,7 @@ $cluster->change(
 		'a role whose name now belongs to a superuser' =>
 		  { login => { user => 'renamed' }, after => [ 'SELECT current_user' => qr/^former$|^ended .*dropped or renamed/ ] },
 		'LOAD' => { login => { user => 'boss' }, before => ["LOAD 'plpgsql'"], answer => qr/^ended 57P01: .*LOAD/ },
-		'a row type' => { before => [ parse('rows', 'SELECT t FROM t') . sync() ], answer => qr/^ended 57P01: .*composite/ },
+		'a row type' => { before => [ parse('rows', 'SELECT t FROM t') . sync() ], PHYSICAL ? @lives : (answer => qr/^ended 57P01: .*composite/) },
 		'paxos_lock()' => { before => ["SELECT paxos_lock('<#>')"], answer => qr/^ended 57P01: .*lock of paxoskv/ },
 		'paxos_lock() with a TTL' => { before => ["SELECT paxos_lock('<#>', '1h')"], answer => qr/^ended 57P01: .*lock of paxoskv/ });
 	my @discarding = $cluster->sessions(
@@ -120,16 +122,18 @@ $cluster->change(
 	$cluster->change(q{
 		ALTER TABLE shape ALTER v TYPE real; REVOKE ALL ON secret FROM app; REVOKE revoked FROM app; ALTER ROLE demoted NOSUPERUSER;
 		ALTER ROLE renamed RENAME TO former; CREATE ROLE renamed LOGIN SUPERUSER IN ROLE apps});
-	my $parameters = sub { join ' ', map { $_->parameter('IntervalStyle') . '/' . $_->parameter('application_name') } @discarding };
+	my $parameters = sub { join ' ', uniq map { $_->parameter('IntervalStyle') . '/' . $_->parameter('application_name') } $cluster->survivors(@discarding) };
 	$cluster->transfer(2);
 	check('there', @sessions, @ending);
+	my $replacement = PHYSICAL && $cluster->wire(3, user => 'limited');
 	is($cluster->wire(3, user => 'limited')->login->{state}, '53300', 'moved sessions count against CONNECTION LIMIT');
-	ask($_, 'SELECT 1') for @discarding;
-	is($parameters->(), 'postgres/a postgres/a postgres/a', 'clients are told the parameters that have moved');
-	ask($_, 'DISCARD ALL') for @discarding;
+	ask($_, 'SELECT 1') for $cluster->survivors(@discarding);
+	is($parameters->(), 'postgres/a', 'clients are told the parameters that have moved');
+	ask($_, 'DISCARD ALL') for $cluster->survivors(@discarding);
+	undef $replacement;
 	$cluster->transfer(1);
 	check('and back', @sessions, @discarding);
-	is($parameters->(), 'postgres/ postgres/ postgres/', '... and those that have been reset');
+	is($parameters->(), 'postgres/', '... and those that have been reset');
 	is($discarding[2]->ask(query(q{DO 'BEGIN RAISE WARNING admin_shutdown; END'}))->{notices}, 1, 'a warning is not taken for a crash');
 }
 
@@ -192,12 +196,15 @@ my @cancel = ('a canceled request' => { held => "$insert RETURNING stall(2)", an
 	$cluster->query(1, "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'victim'");
 	send_all('held', @sessions);
 	is(ask($blocker, 'COMMIT') . ' ' . outcome($caller), 'COMMIT t', 'the transfer waits for the last transaction');
-	check('after a drain', @sessions, @canceled, @ended);
+	check('during a drain', @ended);
+	$cluster->retire(1);
+	check('after a drain', @sessions, @canceled);
+	@open = $cluster->survivors(@open);
 
 	$_->send(query('SELECT stall(2)')) for @open;
-	$cluster->wait_for_sessions(2, "wait_event = 'PgSleep'", 3);
+	$cluster->wait_for_sessions(2, "wait_event = 'PgSleep'", scalar @open);
 	$_->cancel for @open;
-	is(join(' ', map { outcome($_) } @open), '57014 57014 57014', 'the cancel key works after a move');
+	is(join(' ', map { outcome($_) } @open), join(' ', ('57014') x @open), 'the cancel key works after a move');
 	ask($_, 'SET idle_session_timeout = 1') for @open;
 	like(outcome($_), qr/^ended 57P05/, "... and so does idle_session_timeout, through node $_->{id}") for @open;
 }
@@ -232,36 +239,39 @@ my @cancel = ('a canceled request' => { held => "$insert RETURNING stall(2)", an
 	$cluster->wait_for_sessions(2, "state = 'active' AND wait_event_type IN ('Extension', 'Lock')", scalar send_all('held', @watchers, @waiters));
 
 	# The caller is relayed, then taken over, and then connected to the old primary.
-	for my $id (1, 3, 1)
+	my $former = 2;
+	for my $id (1, 3, LOGICAL ? 1 : ())
 	{
 		is(ask($operator, "SELECT paxos_transfer_primary($id) > 0") . ask($operator, 'SHOW paxoskv.node_id'),
 			"t$id", "the caller of a transfer moves to node $id");
+		$cluster->retire($former);
+		$former = $id;
 		check('in a switchover', splice(@waiters), @watchers);
 	}
+	$cluster->transfer(1);
 }
 
 # ---------------------------------------------------------------- logins that have changed
 
 {
 	my $wire = $cluster->wire(3, user => 'replaced');
-	my $replay = $cluster->worker_pid(3, 'replay');
-	kill 'STOP', $replay;
+	my $release = $cluster->hold_replay(3);
 	eval {
 		$cluster->query(1, 'DROP ROLE replaced; CREATE ROLE replaced LOGIN SUPERUSER IN ROLE apps');
-		$cluster->transfer(2);
+		$cluster->PaxosKV::Moving::transfer(2);
 		$wire->send(query('SHOW is_superuser'));
 		IO::Select->new($wire->{socket})->can_read(2);
 		1;
 	} or fail($@);
-	kill 'CONT', $replay;
+	$release->();
 	like(outcome($wire), qr/^ended .*dropped or renamed/, 'a lagging relay does not give a session the namesake of its role');
 }
 
 $cluster->survives_pgbench(
-	'in four switchovers after a change of password',
-	[ '1 -Msimple', '1 -Mprepared', '2 -Mextended', '2 -Mprepared', '3 -Msimple', '3 -Mprepared' ],
+	'in switchovers after a change of password',
+	[ PHYSICAL ? '3 -Mextended' : ('1 -Msimple', '1 -Mprepared', '2 -Mextended', '2 -Mprepared'), '3 -Msimple', '3 -Mprepared' ],
 	sub { $cluster->query(2, "ALTER ROLE app PASSWORD 'pear'") },
-	map { my $id = $_; sub { $cluster->transfer($id) } } 3, 1, 2, 1);
+	map { my $id = $_; sub { $cluster->transfer($id) } } LOGICAL ? 3 : (), 1, 2, 1);
 
 # ---------------------------------------------------------------- a relay's memory
 

@@ -4,10 +4,11 @@ use strict;
 use warnings;
 
 use PaxosKV::Moving qw(ask check outcome);
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(message query);
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new;
+my $cluster = PaxosKV::Serving->moving;
 my $all = [ 1, 2, 3 ];
 $cluster->change(
 	join('', map { "CREATE ROLE $_ LOGIN IN ROLE apps;" } qw(tenant plain deputy)) . q{
@@ -16,7 +17,7 @@ $cluster->change(
 	CREATE TABLE routed (n int) PARTITION BY LIST (n); CREATE UNLOGGED TABLE leaf PARTITION OF routed DEFAULT;
 	GRANT ALL ON staging, routed TO app;
 	CREATE FUNCTION inlined(pid int) RETURNS bool LANGUAGE sql AS 'SELECT pg_cancel_backend(pid)'});
-for my $id (@$all)
+for my $id (LOGICAL ? @$all : ())
 {
 	$cluster->query($id, 'SET paxoskv.new_objects = local; CREATE SCHEMA own CREATE TABLE t (n int); GRANT ALL ON SCHEMA own TO PUBLIC; GRANT ALL ON own.t TO PUBLIC');
 }
@@ -48,7 +49,7 @@ my @moving = $cluster->sessions(
 my @unlogged = (answer => qr/^ended .*unlogged or local table/);
 my @pinned = $cluster->sessions(
 	$all,
-	(map { ("INSERT INTO $_" => { before => ["INSERT INTO $_ VALUES (1)"], @unlogged }) } qw(staging routed own.t)),
+	(map { ("INSERT INTO $_" => { before => ["INSERT INTO $_ VALUES (1)"], @unlogged }) } qw(staging routed), LOGICAL ? 'own.t' : ()),
 	COPY => { before => [ query('COPY staging FROM STDIN') . message('d', "1\n") . message('c', '') ], @unlogged },
 	'CREATE TABLE AS' => { before => ['CREATE UNLOGGED TABLE t<#> AS SELECT 1'], @unlogged },
 	'SET UNLOGGED' => { before => [ 'CREATE TABLE t<#> AS SELECT 1', 'ALTER TABLE t<#> SET UNLOGGED' ], @unlogged },
@@ -57,7 +58,7 @@ my @ending = $cluster->sessions(
 	$all,
 	'a new custom default' => { login => { user => 'plain' }, after => [ "SELECT current_setting('app.tenant', true) IS NULL" => qr/^t$|^ended .*given a default/ ] },
 	'a revoked default role' => { login => { user => 'deputy' }, after => [ 'SELECT 1' => qr/^ended .*permission denied to set role/ ] });
-my @targets = map { $cluster->wire($_) } @$all, @$all;
+my @targets = $cluster->sessions([ @$all, @$all ], target => {});
 $_->{told} = $_->pid for @targets[ 0 .. 2 ];
 $_->{told} = ask($_, 'SELECT pg_backend_pid()') for @targets[ 3 .. 5 ];
 my $caller = $cluster->wire(3);
@@ -75,17 +76,23 @@ sub cancel_targets
 
 my $canceled = join ' ', ('t57014') x @targets;
 is(cancel_targets(1, 'SELECT pg_cancel_backend(%d)'), $canceled, 'pg_cancel_backend() takes the ID that a session was told');
-is($cluster->query(1, "SELECT count(*) FROM paxoskv.pinned_sessions WHERE usename = 'app'"), scalar @pinned, 'paxoskv.pinned_sessions lists the pins');
+my @direct = map { $_->pid } grep { PHYSICAL && $_->{id} == 1 } @pinned;    # These end in any case.
+is($cluster->query(1, "SELECT count(*) FROM paxoskv.pinned_sessions WHERE usename = 'app' AND pid <> ALL ('{${\join ',', @direct}}')"),
+	@pinned - @direct, 'paxoskv.pinned_sessions lists the pins');
 $cluster->change("ALTER ROLE tenant SET app.tenant = 'new'; ALTER ROLE tenant SET work_mem = '9MB'; ALTER ROLE plain SET app.tenant = 1; REVOKE app FROM deputy");
 $cluster->configure(1, "default_transaction_read_only = on\ndefault_tablespace = 'only_here'");
 my $idle = $cluster->wire(3);
-$cluster->transfer(2);
+$cluster->PaxosKV::Moving::transfer(2);
 is(ask($caller, 'SELECT pg_terminate_backend(' . $idle->pid . ')'), 't', 'pg_terminate_backend() finds an idle session right after a move');
+$cluster->retire(1);
+@targets = $cluster->survivors(@targets);
+$canceled = join ' ', ('t57014') x @targets;
 like(ask($idle, 'SELECT 1'), qr/^ended 57P01: .*administrator command/, '... and ends it');
 is(cancel_targets(2, 'SELECT inlined(%d)'), $canceled, 'the IDs still work, also in a function');
 is(cancel_targets(2, 'SET LOCAL jit_above_cost = 0; SELECT pg_cancel_backend(%d)'), $canceled, '... and in a query that would be compiled');
-isnt(ask($cluster->wire(3, user => 'tenant'), "SELECT pg_terminate_backend($targets[2]{told})"), 't', '... but not for another role');
+isnt(ask($cluster->wire(3, user => 'tenant'), "SELECT pg_terminate_backend($targets[-1]{told})"), 't', '... but not for another role');
 check('after a switchover', @moving, @pinned, @ending);
+@moving = $cluster->survivors(@moving);
 is(ask($moving[0], 'CREATE TABLE later ()'), 'CREATE TABLE', "the old primary's read-only mode and tablespace stay there");
 $cluster->configure(1, "default_transaction_read_only = off\ndefault_tablespace = ''");
 is(ask($moving[0], 'SHOW log_temp_files'), '2kB', 'the new primary decides what it logs');
@@ -101,11 +108,12 @@ my @chosen = $cluster->sessions([ 1, 3 ],
 	  { chosen => 'WITH s AS (INSERT INTO staging VALUES (1)) INSERT INTO t VALUES (<#>)', answer => [ 'INSERT 0 1', qr/^ended/ ] });
 $cluster->crash(2, @chosen);
 check('after a crash', @chosen, @unused, grep { $_->{id} != 2 } @moving);
-@targets = @targets[ 0, 2, 3, 5 ];
+@targets = grep { $_->{id} != 2 } @targets;
 is(cancel_targets(ask($caller, 'SHOW paxoskv.node_id'), 'SELECT pg_cancel_backend(%d)'), join(' ', ('t57014') x @targets), 'the IDs survive it');
 
 my $next = ask($caller, 'SHOW paxoskv.node_id') == 1 ? 3 : 1;
 $cluster->configure($_, 'default_transaction_read_only = on') for 1, 3;
+$caller = $cluster->wire($next) if PHYSICAL;
 my $operator = PaxosKV::Wire->new($cluster->node($next), default_transaction_read_only => 'off');
 $cluster->wait_for('a transfer', sub { ask($operator, "SELECT paxos_transfer_primary($next) > 0") eq 't' });
 is(ask($caller, 'INSERT INTO t VALUES (1)'), '25006', 'a session stays read-only if all nodes are');

@@ -17,7 +17,7 @@ BEGIN
 use Digest::MD5 qw(md5);
 use IO::Socket::INET;
 use PaxosKV::Certificates;
-use PaxosKV::Relay;
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(query);
 use POSIX ();
 use PostgreSQL::Test::Utils;
@@ -29,13 +29,12 @@ $certificates->ca('ca');
 $certificates->sign($_, ca => 'ca', names => 'IP:127.0.0.1') for qw(server app other);
 my %file = map { $_ => $certificates->file($_) } map { ("$_.crt", "$_.key") } qw(ca server app other);
 
-my $cluster = PaxosKV::Relay->new(nodes => 2, conf => "wal_level = replica\nmax_wal_senders = 2\n", node_conf => { 2 => <<SETTINGS });
+my $cluster = PaxosKV::Serving->relay(nodes => 2, conf => "wal_level = replica\nmax_wal_senders = 5\nmax_connections = 100\n", node_conf => { 2 => <<SETTINGS });
 ssl = on
 ssl_cert_file = '$file{'server.crt'}'
 ssl_key_file = '$file{'server.key'}'
 ssl_ca_file = '$file{'ca.crt'}'
-max_connections = 12
-superuser_reserved_connections = 8
+superuser_reserved_connections = 96
 SETTINGS
 my $app = 'user=app password=apple';
 my $socket = 'host=' . $cluster->node(2)->host;
@@ -230,6 +229,7 @@ is($cluster->login(2, $app), 'app on 1', "the hint's line works");
 
 my $attributes = "SELECT rolcanlogin, rolsuper, rolpassword IS NULL FROM pg_authid WHERE rolname = '$relay_role'";
 $cluster->query(1, "SET paxoskv.new_objects = local; ALTER ROLE $relay_role LOGIN SUPERUSER PASSWORD NULL");
+is($cluster->login(2, $app), 'app on 1', 'physical mode checks the relay role when a login fails') if PHYSICAL;
 $cluster->comes_to_show(1, $attributes, 'f|f|f', 'a change to the relay role is undone');
 $cluster->query(1, "SET paxoskv.new_objects = local; DROP ROLE $relay_role");
 is($cluster->login(2, $app), 'app on 1', 'a login waits until a dropped relay role is back');
@@ -239,7 +239,7 @@ is($cluster->login(2, $app), 'app on 1', 'a login waits until a dropped relay ro
 $cluster->change("CREATE ROLE reader LOGIN PASSWORD 'fig'; ALTER ROLE app REPLICATION");
 is($cluster->login(2, 'user=reader password=fig'), 'reader on 2', 'a role that is not listed stays');
 is($cluster->login(2, "$socket user=$superuser"), "$superuser on 2", 'a superuser is not a member of every group');
-is($cluster->login(2, "$app dbname=template1"), 'app on 2', 'a session in another database stays');
+is($cluster->login(2, "$app dbname=template1"), PHYSICAL ? 'app on 1' : 'app on 2', 'a session in another database stays unless that is replicated');
 my $identifier = $cluster->query(2, 'SELECT system_identifier FROM pg_control_system()');
 like($cluster->login(2, "$app replication=$_", 'IDENTIFY_SYSTEM'), qr/^$identifier\|/, "replication=$_ stays") for qw(true database);
 
@@ -247,14 +247,15 @@ $cluster->configure(2, "paxoskv.relay_roles = 'app, +apps, reader, twin'");
 like($cluster->login(2, 'user=reader password=fig'), qr/"reader" is not in paxoskv.relay_roles on the primary/,
 	'the primary accepts only the roles that it lists');
 $cluster->configure(1, "paxoskv.relay_roles = ''");
-like($cluster->login(2, $app), qr/no role is in paxoskv.relay_roles on the primary/, '... and begins no exchange if it lists none');
+like($cluster->login(2, $app), qr/no role is in paxoskv.relay_roles on the primary/, '... and begins no exchange if it lists none') if LOGICAL;
 $cluster->configure(1, "paxoskv.relay_roles = 'app, +apps, twin'");
 
 $cluster->query(1, 'SET paxoskv.new_objects = local; CREATE ROLE twin LOGIN SUPERUSER');
-$cluster->query(2, 'SET paxoskv.new_objects = local; CREATE ROLE twin LOGIN');
-like($cluster->login(2, "$socket user=twin"), qr/role "twin", which is local to node 2/, 'a local role does not become its namesake');
-
+if (LOGICAL)
 {
+	$cluster->query(2, 'SET paxoskv.new_objects = local; CREATE ROLE twin LOGIN');
+	like($cluster->login(2, "$socket user=twin"), qr/role "twin", which is local to node 2/, 'a local role does not become its namesake');
+
 	# Node 2's bootstrap superuser gets the name of the primary's local role.
 	my $admin = PaxosKV::Wire->new($cluster->node(2));
 	$admin->ask(query('SET paxoskv.new_objects = local'));
@@ -272,18 +273,19 @@ like($cluster->login(2, "$app options='-c log_statement=none'"), qr/permission d
 
 # ---------------------------------------------------------------- catalogs that differ between the nodes
 
-# Changes one node's catalog directly, as if the other node were lagging behind.
+# Changes one node's catalog directly, while the other node lags behind or as if it did.
 sub while_different
 {
 	my ($id, $catalog, $column, $value, $condition, $check) = @_;
 	my $before = $cluster->query($id, "SELECT quote_nullable($column) FROM $catalog WHERE $condition");
+	my $release = PHYSICAL ? $cluster->hold_replay(2) : sub { };
 	$cluster->query($id, "SET paxoskv.new_objects = local; UPDATE $catalog SET $column = $value WHERE $condition");
 	$check->();
 	$cluster->query($id, "SET paxoskv.new_objects = local; UPDATE $catalog SET $column = $before WHERE $condition");
-	return;
+	return $release->();
 }
 
-for my $id (1, 2)
+for my $id (1, LOGICAL ? 2 : ())
 {
 	while_different($id, 'pg_authid', 'rolcanlogin', 'false', "rolname = 'app'",
 		sub { is($cluster->wire(2)->login->{state}, '28000', "NOLOGIN on node $id") });

@@ -11,7 +11,7 @@ use IO::Select;
 use IO::Socket::INET;
 use IO::Socket::UNIX;
 use PaxosKV::Certificates;
-use PaxosKV::Relay;
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use POSIX ();
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -27,7 +27,7 @@ $certificates->install('good', "node$_") for 1, 2;
 sub set_secrets { my ($id, @secrets) = @_; return $certificates->write("secret$id", @secrets); }
 
 # The SQL port's certificate has nothing to do with the nodes' CA.
-my $cluster = PaxosKV::Relay->new(
+my $cluster = PaxosKV::Serving->relay(
 	nodes => 2,
 	conf => "ssl_cert_file = '${\$certificates->file('foreign.crt')}'\nssl_key_file = '${\$certificates->file('foreign.key')}'\n",
 	node_conf => { map { $_ => $certificates->settings("node$_", 'ca') . "paxoskv.secret_file = '${\set_secrets($_, 'apple')}'\n" } 1, 2 });
@@ -85,9 +85,9 @@ sub set_address
 {
 	my ($port) = @_;
 	$cluster->configure(1, "paxoskv.sql_address = '127.0.0.1:$port'");
-	$cluster->wait_for('the address to be published',
-		sub { $cluster->query(2, "SELECT value FROM paxoskv.kv WHERE key = 'primary/node/1'") =~ /^127.0.0.1:$port$/m });
-	$cluster->query(2, 'SELECT paxos_sync()');
+	my $address = PHYSICAL ? 'SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = 1' : "SELECT value FROM paxoskv.kv WHERE key = 'primary/node/1'";
+	$cluster->wait_for('the address to be published', sub { $cluster->query(2, $address) =~ /^127.0.0.1:$port$/m });
+	$cluster->query(2, 'SELECT paxos_sync()') if LOGICAL;
 	return;
 }
 

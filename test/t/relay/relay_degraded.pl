@@ -3,12 +3,12 @@
 use strict;
 use warnings;
 
-use PaxosKV::Relay;
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(query);
 use Test::More;
 
 local $SIG{PIPE} = 'IGNORE';
-my $cluster = PaxosKV::Relay->new(links => 1);
+my $cluster = PaxosKV::Serving->relay(links => 1);
 $cluster->change("CREATE ROLE noisy LOGIN IN ROLE apps PASSWORD 'apple'; ALTER ROLE noisy SET default_text_search_config = 'missing'");
 $cluster->set_hba($_, 'local all all trust', 'host all all 127.0.0.1/32 scram-sha-256') for $cluster->ids;
 
@@ -26,6 +26,7 @@ subtest 'a reload on the relaying node' => sub {
 };
 
 subtest 'a node that the primary reaches only through the leader' => sub {
+	plan skip_all => 'this concerns only the logical engine' if PHYSICAL;
 	my ($idle, $slow) = map { $cluster->wire(2) } 1, 2;
 	$idle->ask(query('BEGIN'));
 	$slow->send(query("SELECT repeat('x', 100000) FROM generate_series(1, 300)"));
@@ -45,16 +46,18 @@ subtest 'a node that the primary reaches only through the leader' => sub {
 
 subtest 'a node that has not even applied the change of a role' => sub {
 	$cluster->change("CREATE ROLE reader LOGIN PASSWORD 'x'; CREATE ROLE watcher LOGIN PASSWORD 'x' IN ROLE pg_monitor");
-	my $worker = $cluster->worker_pid(3, 'apply');
-	kill 'STOP', $worker;
+	my $worker = LOGICAL && $cluster->worker_pid(3, 'apply');
+	my $release = PHYSICAL ? $cluster->hold_replay(3) : sub { kill 'CONT', $worker };
+	kill 'STOP', $worker if LOGICAL;
 	$cluster->query(1, 'ALTER ROLE reader NOLOGIN');
-	like($cluster->login(3, 'user=reader password=x', '\\echo in'), qr/cannot accept a login/, 'does not admit that role');
+	like($cluster->login(3, 'user=reader password=x', '\\echo in'), qr/cannot accept a login/, 'does not admit that role') if LOGICAL;
 	is($cluster->login(3, 'user=watcher password=x', '\\echo in'), 'in', 'can still be monitored');
 	is($cluster->login(3, 'user=app password=apple'), 'app on 1', 'still relays');
-	kill 'CONT', $worker;
+	$release->();
 };
 
 subtest 'a server that has yet to join' => sub {
+	plan skip_all => 'this concerns only the logical engine' if PHYSICAL;
 	$cluster->new_server(4);
 	$cluster->query(4, 'CREATE ROLE handmade LOGIN');
 	like($cluster->login(4, 'user=handmade host=' . $cluster->node(4)->host),
@@ -72,6 +75,7 @@ subtest 'a server that has yet to join' => sub {
 };
 
 subtest 'a member whose extension was dropped' => sub {
+	plan skip_all => 'this concerns only the logical engine' if PHYSICAL;
 	my $node = $cluster->node(2);
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''");
 	$node->restart;
@@ -98,7 +102,7 @@ subtest 'a member whose extension was dropped' => sub {
 
 subtest 'a removed node' => sub {
 	$cluster->query(1, 'ALTER ROLE reader LOGIN');
-	$cluster->query(3, 'SELECT paxos_sync()');
+	PHYSICAL ? $cluster->settle : $cluster->query(3, 'SELECT paxos_sync()');
 	is($cluster->login(3, 'user=reader password=x', '\\echo in'), 'in', 'admits a role while it is a member');
 	$cluster->query(1, 'SELECT paxos_remove_node(2)');
 	my $wire = $cluster->wire(3);
@@ -107,7 +111,7 @@ subtest 'a removed node' => sub {
 	is($wire->await->{state}, '57P01', 'loses its sessions');
 	is($cluster->login(3, 'user=app password=apple ' . then_primary(3)), 'app on 1', 'sends clients to the next host');
 	$cluster->query(1, 'ALTER ROLE reader NOLOGIN');
-	like($cluster->login(3, 'user=reader password=x', '\\echo in'), qr/cannot accept a login/, 'does not admit a role that was revoked since');
+	like($cluster->login(3, 'user=reader password=x', '\\echo in'), qr/cannot accept a login/, 'does not admit a role that was revoked since') if LOGICAL;
 	is($cluster->login(3, 'user=watcher password=x', '\\echo in'), 'in', 'can still be monitored');
 };
 

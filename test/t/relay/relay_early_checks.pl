@@ -3,14 +3,15 @@
 use strict;
 use warnings;
 
-use PaxosKV::Relay;
+use PaxosKV::Serving qw(PHYSICAL);
 use Test::More;
 
-my $cluster = PaxosKV::Relay->new(nodes => 2);
+my $cluster = PaxosKV::Serving->relay(nodes => 2);
 $cluster->change('CREATE ROLE owners; CREATE ROLE web LOGIN IN ROLE apps, owners');
 $cluster->set_hba($_, 'host all all 127.0.0.1/32 trust') for $cluster->ids;
 
 subtest 'roles that were created by hand on a node that has yet to join' => sub {
+	plan skip_all => 'this concerns only the logical engine' if PHYSICAL;
 	$cluster->new_server(3);
 	$cluster->set_hba(3, 'host all all 127.0.0.1/32 trust');
 	$cluster->query(3, 'CREATE ROLE web LOGIN; CREATE ROLE watcher LOGIN IN ROLE pg_monitor');

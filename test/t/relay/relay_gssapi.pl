@@ -5,7 +5,7 @@ use warnings;
 
 use IO::Socket::INET;
 use IPC::Run;
-use PaxosKV::Relay;
+use PaxosKV::Serving;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -49,7 +49,7 @@ my $kdc = IPC::Run::start([ "$programs/krb5kdc", '-n' ]);
 END { local $?; $kdc->kill_kill if $kdc; }
 
 # Node 1, the primary, has no keytab and admits only the relay role.
-my $cluster = PaxosKV::Relay->new(nodes => 2, node_conf => { 2 => "krb_server_keyfile = '$directory/keytab'\n" });
+my $cluster = PaxosKV::Serving->relay(nodes => 2, node_conf => { 2 => "krb_server_keyfile = '$directory/keytab'\n" });
 $cluster->set_hba(1, 'host all ' . PaxosKV::Relay::ROLE . ' 127.0.0.1/32 scram-sha-256');
 $cluster->change('CREATE ROLE web LOGIN IN ROLE apps');
 $cluster->node(2)->append_conf('pg_ident.conf', 'staff alice@RELAY.TEST web');

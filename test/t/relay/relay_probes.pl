@@ -1,4 +1,4 @@
-# The test logins between the nodes notice errors that come after authentication.
+# The test logins between the nodes notice errors that come after authentication.  Only the logical engine makes them.
 
 use strict;
 use warnings;

@@ -3,14 +3,14 @@
 use strict;
 use warnings;
 
-use PaxosKV::Relay;
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(query statement sync);
 use POSIX ();
 use Test::More;
 
 alarm 10 * PaxosKV::Cluster::patience();
 
-my $cluster = PaxosKV::Relay->new(nodes => 3);
+my $cluster = PaxosKV::Serving->relay(nodes => 3);
 my $node_id = query('SHOW paxoskv.node_id');
 local $ENV{PGPASSWORD} = 'apple';
 
@@ -87,7 +87,8 @@ $wire->ask(query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM orders'))
 is( $cluster->query(2, "SELECT query, backend_xmin, xact_start, (SELECT count(*) FROM pg_locks l WHERE l.pid = a.pid) "
 		  . 'FROM pg_stat_activity a WHERE pid = ' . $wire->pid),
 	'relayed to node 1|||0', 'the relaying backend holds no snapshot and no lock');
-is($cluster->try(2, 'SET paxoskv.new_objects = local; CREATE DATABASE scratch; DROP DATABASE scratch')->{state}, '00000', '... and absorbs barriers');
+my $barrier = 'CREATE DATABASE scratch; DROP DATABASE scratch';
+ok(PHYSICAL ? $cluster->change($barrier) : $cluster->try(2, "SET paxoskv.new_objects = local; $barrier")->{ok}, '... and absorbs barriers');
 $cluster->query(2, 'SELECT pg_terminate_backend(' . $wire->pid . ')');
 is($wire->await->{state}, '57P01', 'terminating the relaying backend');
 ok(wait_for_activity(1, 'true', 0), '... ends the session on the primary');
@@ -115,22 +116,31 @@ is($cluster->login(3, 'user=app'), 'app on 1', 'a login right after a restart');
 my @sessions = map { $cluster->wire($_) } 1 .. 3;
 $cluster->wait_until_connected(1);
 $cluster->query(1, 'SELECT paxos_transfer_primary(2)');
-is($sessions[ $_ - 1 ]->ask($node_id)->{values}[0], 2, "a transfer moves an idle session through node $_") for 1 .. 3;
+$cluster->retire(1);
+is($sessions[ $_ - 1 ]->ask($node_id)->{values}[0], 2, "a transfer moves an idle session through node $_") for LOGICAL ? 1 : (), 2, 3;
 is($cluster->login($_, 'user=app'), 'app on 2', "a new session through node $_") for 1 .. 3;
+
+# The timeout of physical mode's fixture is short already.
+sub set_primary_timeout
+{
+	my ($seconds, @ids) = @_;
+	return if PHYSICAL;
+	$cluster->configure($_, "paxoskv.primary_timeout = '${seconds}s'") for @ids;
+	return $cluster->comes_to_show(1, "SELECT split_part(value, ' ', 1) FROM paxoskv.kv WHERE key = 'primary/alive'",
+		1000 * $seconds, "the primary has announced a timeout of $seconds s");
+}
 
 # A paused server accepts connections and never answers.
 $wire = $cluster->wire(1);
 $wire->ask(query('LISTEN jobs'));
-$cluster->configure($_, "paxoskv.primary_timeout = '3s'") for 1 .. 3;
-$cluster->comes_to_show(1, "SELECT split_part(value, ' ', 1) FROM paxoskv.kv WHERE key = 'primary/alive'", 3000, 'the primary has announced a short timeout');
+set_primary_timeout(3, 1 .. 3);
 $cluster->pause(2);
 like($cluster->login(3, 'user=app'), qr/^app on [13]$/, 'a login while the primary is unreachable waits for its successor');
 my $answer = $wire->await;
 is("$answer->{state} $answer->{detail}", '57P01 The session has executed LISTEN.',
 	'a pinned session on the unreachable primary is ended');
 $cluster->kill(2);
-$cluster->configure($_, "paxoskv.primary_timeout = '120s'") for 1, 3;
-$cluster->comes_to_show(1, "SELECT split_part(value, ' ', 1) FROM paxoskv.kv WHERE key = 'primary/alive'", 120000, '... and a long one');
+set_primary_timeout(120, 1, 3);
 
 my $primary = $cluster->wire(1)->ask($node_id)->{values}[0];
 my $survivor = 4 - $primary;

@@ -1,4 +1,5 @@
 # The caller of paxos_transfer_primary() learns of its success even if the successor is slow to begin serving (M37).
+# This is about the logical engine, whose successor claims the term before its replay has caught up.
 
 use strict;
 use warnings;

@@ -4,15 +4,16 @@ use strict;
 use warnings;
 
 use PaxosKV::Moving qw(ask check);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(parse prepared sync);
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new;
+my $cluster = PaxosKV::Serving->moving;
 $cluster->change('CREATE ROLE reader ROLE app; CREATE TABLE shape AS SELECT 1 AS v; GRANT SELECT ON shape TO PUBLIC');
 
 # ---------------------------------------------------------------- a switchover
 
-# Node 1 becomes a relay, node 2 takes its sessions over, and node 3 goes on relaying.
+# Node 1 restarts or becomes a relay, node 2 takes its sessions over, and node 3 goes on relaying.
 my @moving = $cluster->sessions(
 	[ 1, 2, 3 ],
 	'settings, role and statements' => {
@@ -51,7 +52,7 @@ is(ask($moving[0], 'TABLE paxoskv.pinned_sessions'), '42501', '... and is not pu
 $cluster->query(1, 'ALTER TABLE shape ALTER v TYPE real');
 $cluster->transfer(2);
 check('after a switchover', @moving, @pinned);
-is(join(' ', map { ask($_, 'SHOW paxoskv.node_id') } @moving), '2 2 2', 'the sessions run on the new primary');
+is(ask($_, 'SHOW paxoskv.node_id'), 2, "the session through node $_->{id} runs on the new primary") for $cluster->survivors(@moving);
 
 # ---------------------------------------------------------------- a crash
 
@@ -66,6 +67,6 @@ my @in_doubt = $cluster->sessions(
 	  { stalled => "SELECT paxos_increment('calls'), stall(2)", answer => qr/^ended 08006: .* effect outside .* unknown/ });
 $cluster->crash(2, @in_doubt);
 check('after a crash', @in_doubt, @moving[ 0, 2 ]);
-is($cluster->get(1, 'calls'), 2, 'the key was written once by each session');
+is(ask($cluster->wire(1), "SELECT paxos_get('calls')"), 2, 'the key was written once by each session');
 
 done_testing();

@@ -5,11 +5,12 @@ use warnings;
 
 use IO::Select;
 use PaxosKV::Moving qw(ask);
+use PaxosKV::Serving qw(LOGICAL PHYSICAL);
 use PaxosKV::Wire qw(query);
 use Test::More;
 
 # The leadership, the term and the drain must not time out while a worker is suspended.
-my $cluster = PaxosKV::Moving->new(conf => "paxoskv.election_timeout = '5s'\npaxoskv.primary_timeout = '120s'\npaxoskv.commit_timeout = '300s'\n");
+my $cluster = PaxosKV::Serving->moving(conf => "paxoskv.election_timeout = '5s'\npaxoskv.primary_timeout = '120s'\npaxoskv.commit_timeout = '300s'\n");
 my $unknown = qr/\|.*node 2 may still become the primary/;
 
 sub error_of { return join '|', @{ $_[0]->await }{qw(state detail)}; }
@@ -35,7 +36,30 @@ sub primary_after
 	return ask($blocker, 'SHOW paxoskv.node_id');
 }
 
-subtest 'a primary that is slow to apply the withdrawal' => sub {
+# These suspend the logical engine's workers, or need a leader that is not the primary.
+sub logical_subtest { return PHYSICAL || subtest(@_); }
+
+subtest 'a cancel during the drain' => sub {
+	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
+	$caller->cancel;
+	is(error_of($caller), '57014|', 'withdraws the transfer');
+	is(primary_after($blocker), 1, '... and the primary stays');
+};
+
+subtest 'a successor that is slow to be promoted' => sub {
+	plan skip_all => 'slow_successor.pl tests this for the logical engine' if LOGICAL;
+	my $caller = PaxosKV::Wire->new($cluster->node(3));
+	$cluster->suspend_at(2, 'promotion');
+	$caller->send(query('SELECT paxos_transfer_primary(2)'));
+	$cluster->wait_until_suspended(2);
+	$caller->cancel;
+	like(error_of($caller), qr/^40003$unknown/, 'leaves the outcome of a canceled call unknown');
+	$cluster->resume(2);
+	is($cluster->settle, 2, '... and the transfer takes place');
+	$cluster->transfer(1);
+};
+
+logical_subtest 'a primary that is slow to apply the withdrawal' => sub {
 	my ($blocker, $former) = $cluster->begin_drain(1, 2);
 	my $later = send_transfer();
 	$cluster->suspend_worker(1, 'apply worker');
@@ -48,7 +72,7 @@ subtest 'a primary that is slow to apply the withdrawal' => sub {
 	is(primary_after($blocker), 1, '... and the primary stays');
 };
 
-subtest 'a withdrawal after the primary has decided to release its term' => sub {
+logical_subtest 'a withdrawal after the primary has decided to release its term' => sub {
 	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
 	$cluster->suspend_at(1, 'term_ending');
 	$blocker->send(query('ROLLBACK'));
@@ -62,13 +86,13 @@ subtest 'a withdrawal after the primary has decided to release its term' => sub 
 	$cluster->transfer(1);
 };
 
-subtest 'a primary that does not confirm the withdrawal' => sub {
+logical_subtest 'a primary that does not confirm the withdrawal' => sub {
 	$cluster->suspend_worker(1, 'term keeper');
-	like(error_of(send_transfer('paxoskv.commit_timeout' => '5s')), qr/^55000$unknown/, 'a timeout leaves the outcome unknown');
+	like(error_of(send_transfer('paxoskv.commit_timeout' => '5s')), qr/^40003$unknown/, 'a timeout leaves the outcome unknown');
 	$cluster->resume(1);
 };
 
-subtest 'a cancel while the leadership moves' => sub {
+logical_subtest 'a cancel while the leadership moves' => sub {
 	$cluster->query(1, 'SELECT paxos_alter_node(1, preference => 1)');
 	$cluster->transfer($_) for 2, 1;
 	$cluster->query(1, 'SELECT paxos_transfer_leader(1)');
@@ -85,7 +109,7 @@ subtest 'a cancel while the leadership moves' => sub {
 	$cluster->comes_to_show(3, 'SELECT leader_id FROM paxos_status()', 2, '... but the leadership still moves');
 };
 
-subtest 'a term that ends during the transfer' => sub {
+logical_subtest 'a term that ends during the transfer' => sub {
 	# In a new term, node 2 cannot have reported that it is ready.
 	$cluster->transfer($_) for 3, 1;
 	$cluster->suspend_worker(2, 'term keeper');
@@ -96,7 +120,7 @@ subtest 'a term that ends during the transfer' => sub {
 	$cluster->resume(2);
 };
 
-subtest 'a transfer that has overridden the preferences' => sub {
+logical_subtest 'a transfer that has overridden the preferences' => sub {
 	$cluster->query(1, "SELECT paxos_alter_node($_, preference => $_)") for 3, 2;
 	$cluster->transfer($_) for 3, 1;
 	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
