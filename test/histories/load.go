@@ -27,10 +27,14 @@ var serverSchema = []string{
 	"CREATE ROLE app LOGIN IN ROLE paxoskv_writer, pg_checkpoint",
 	"CREATE TABLESPACE space OWNER app LOCATION '" + tablespace + "'",
 	"CREATE DATABASE app OWNER app",
+	// The comparison of files reads the catalogs of every database.
+	"ALTER DATABASE template0 ALLOW_CONNECTIONS true",
+	maskFunction,
 }
 
 func applicationSchema() []string {
-	statements := []string{"SET ROLE app", "CREATE SCHEMA replicated", "CREATE TABLE filler (id bigserial PRIMARY KEY, body text) TABLESPACE space"}
+	statements := []string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable,
+		"CREATE TABLE filler (id bigserial PRIMARY KEY, body text) TABLESPACE space"}
 	for table := range listTables {
 		statements = append(statements, fmt.Sprintf("CREATE TABLE replicated.lists_%d (name text PRIMARY KEY, items int[] NOT NULL) TABLESPACE %s",
 			table, []string{"pg_default", "space"}[table%2]))

@@ -21,6 +21,8 @@ import (
 const (
 	rewoundMessage = "paxoskv has rewound the data directory"
 	clonedMessage  = "paxoskv has replaced the data directory with a clone"
+	// A later clone would erase a difference, so the files are also compared after every so many faults.
+	comparisonInterval = 5
 )
 
 type physicalRun struct {
@@ -29,8 +31,9 @@ type physicalRun struct {
 	checkLogs string // the path of tools/check-logs
 	effects   []effect
 	// These do not end the run, because the cluster can go on.
-	needlessClones, alarms []error
-	passed, failed         int
+	needlessClones, alarms, differences []error
+	comparisons, pages, unreferenced    int
+	passed, failed                      int
 }
 
 // examineLogs counts the rejoins since the last call, and collects the alarms that the fault does not explain.
@@ -74,11 +77,27 @@ func (r *physicalRun) strike(number int, f fault) effect {
 	return e
 }
 
+// compareCopies needs the clients to have stopped.
+func (r *physicalRun) compareCopies() {
+	round, err := r.compareFiles()
+	if err != nil {
+		err = fmt.Errorf("after fault %d: %w", len(r.effects), err)
+		r.note("%v", err)
+		r.differences = append(r.differences, err)
+	}
+	if round != nil {
+		r.comparisons, r.pages, r.unreferenced = r.comparisons+1, r.pages+round.pages, max(r.unreferenced, round.unreferenced)
+	}
+}
+
 // strikeAll deals the faults from a shuffled deck, so that every kind comes equally often.
 func (r *physicalRun) strikeAll(kinds []fault, count int) {
 	file, err := os.Create(r.output + "/effects.json")
 	r.check(err)
 	defer file.Close()
+	stop := r.startLoad()
+	defer func() { stop() }()
+	r.awaitWhole()
 	var deck []int
 	for number := 1; number <= count && r.ctx.Err() == nil; number++ {
 		if len(deck) == 0 {
@@ -92,6 +111,12 @@ func (r *physicalRun) strikeAll(kinds []fault, count int) {
 		}
 		r.effects = append(r.effects, e)
 		r.check(json.NewEncoder(file).Encode(e))
+		if number%comparisonInterval == 0 && number < count {
+			stop()
+			r.compareCopies()
+			stop = r.startLoad()
+			r.awaitWhole()
+		}
 	}
 }
 
@@ -112,12 +137,15 @@ func (r *physicalRun) report(claim, detail string, err error) {
 func (r *physicalRun) judgeAll() {
 	if r.ctx.Err() == nil {
 		stuck := time.AfterFunc(5*recoveryPatience, func() { r.fail(errors.New("the final checks are stuck")) })
+		r.compareCopies()
 		r.report("all lists and keys can be read", "", r.readEverything())
 		r.report("pg_amcheck finds nothing on any node", "", r.checkStructures())
 		detail, err := r.compareTables()
 		r.report("all nodes have equal tables", detail, err)
 		stuck.Stop()
 	}
+	r.report("all nodes have equal files and pages", fmt.Sprintf("%d pages in %d comparisons; at most %d unreferenced files on all nodes",
+		r.pages, r.comparisons, r.unreferenced), errors.Join(r.differences...))
 	r.report("the cluster recovers from every fault by itself", fmt.Sprintf("%d faults", len(r.effects)), context.Cause(r.ctx))
 	r.kill(r.nodes...)
 	r.examineLogs("the final checks", nil)
@@ -135,10 +163,7 @@ func (r *physicalRun) run(kinds []fault, count int) {
 	if _, clones := r.examineLogs("the setup", nil); clones < len(r.nodes)-1 {
 		r.fail(fmt.Errorf("the logs report %d clones of the seed", clones))
 	}
-	stop := r.startLoad()
-	r.awaitWhole()
 	r.strikeAll(kinds, count)
-	stop()
 	printEffects(r.effects)
 	r.judgeAll()
 	if r.failed > 0 {

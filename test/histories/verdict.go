@@ -83,7 +83,7 @@ func (c *cluster) judgeKeys(faultCount int, page string) (string, error) {
 // checkStructures runs pg_amcheck on every database of every node. A standby cannot take the locks for --parent-check.
 func (c *cluster) checkStructures() error {
 	amcheck := func(n *node, options ...string) error {
-		command := n.clientCommand("pg_amcheck", append(options, "--all", "--heapallindexed")...)
+		command := n.clientCommand("pg_amcheck", append(options, "--all", "--exclude-database=template0", "--heapallindexed")...)
 		// A database without the extension is skipped with only a warning.
 		if output, err := command.CombinedOutput(); err != nil || len(output) > 0 {
 			return fmt.Errorf("on %v: %v: %s", n, err, output)
