@@ -34,7 +34,7 @@ const struct operation_type operation_types[UINT8_MAX + 1] = {
 	[OPERATION_RELEASE] = {"release", FAMILY_SHARDS, SCOPE_RANGE, .writes = false},
 	[OPERATION_REMEMBER] = {"remember", FAMILY_SHARDS, SCOPE_NONE, .writes = true},
 	[OPERATION_RAISE] = {"raise", FAMILY_SHARDS, SCOPE_NONE, .writes = true},
-	[OPERATION_FAIL] = {"fail", FAMILY_SHARDS, SCOPE_NONE},
+	[OPERATION_FAIL] = {"fail", FAMILY_SHARDS, SCOPE_NONE, .writes = false},
 	[OPERATION_BEGIN_LEASE] = {"begin_lease", FAMILY_KEYS, SCOPE_KEY, .writes = true, .stores = true,
 							   .is_internal = true, .version = 6},
 };

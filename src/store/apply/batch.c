@@ -22,6 +22,7 @@
 #include "libs/command/row.h"
 #include "store/engine/engine.h"
 #include "store/shared/failed_operation.h"
+#include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
 /* ---------------------------------------------------------------- checks (T4) */
