@@ -322,9 +322,7 @@ static void end_report(struct conversation *talk, const char *report, size_t len
 	}
 	else if (report[0] == REPORT_LOST && length == sizeof(talk->backend.lost_sqlstate))
 	{
-		/* The restart of a former primary can interrupt a backend that is exiting already. */
-		if (talk->backend.lost_sqlstate[0] == '\0')
-			strcpy(talk->backend.lost_sqlstate, report + 1);
+		strcpy(talk->backend.lost_sqlstate, report + 1);
 		talk->backend.holds_reply = true;
 	}
 	else if (report[0] == REPORT_FLUSHED)

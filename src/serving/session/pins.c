@@ -49,7 +49,7 @@ static void assign_seed(double value, void *extra)
 		pins_set_permanent(PIN_SEED);
 }
 
-/* The setting keeps no value, and SET, set_config() and a function's SET clause have only this hook in common. */
+/* The setting keeps no value, and SET and set_config() have only this hook in common. */
 void session_watch_seed(void)
 {
 	int n;

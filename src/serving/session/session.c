@@ -361,10 +361,11 @@ static pg_noinline bool before_reply(char type, const char *body, size_t length)
 		case 't':
 			prepared_check_parameters(body, length);
 			break;
-		case 'N': /* A server that is crashing says so in a warning. */
+		case 'N': /* A server that is crashing says so in a warning, and so does a former primary that restarts. */
 			if (tracking_is_relayed() && strcmp(reply_field(body, PG_DIAG_SOURCE_FUNCTION), "quickdie") == 0)
 			{
-				tracking_send_report(REPORT_LOST, "08006", 5);
+				tracking_send_report(
+					REPORT_LOST, pg_atomic_read_u32(&primary_board->is_retiring) != 0 ? "57P01" : "08006", 5);
 				return false;
 			}
 			break;

@@ -60,7 +60,7 @@ sub retire
 sub transfer
 {
 	my ($self, $id) = @_;
-	my $former = PHYSICAL ? $self->primary : $id;
+	my $former = PHYSICAL ? $self->settle : $id;
 	$self->SUPER::transfer($id);
 	return $former == $id || $self->retire($former);
 }

@@ -10,11 +10,11 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(time);
 
-my $cluster = PaxosKV::Physical->new(conf => "paxoskv.relay_roles = 'app, boss, tenant, other_tenant'\n");
+# The primary must not resign while its WAL is held back.
+my $cluster = PaxosKV::Physical->new(conf => PaxosKV::Config::deviations('relay') . "paxoskv.relay_roles = 'app, boss, tenant, other_tenant'\n");
 $cluster->change(q{
 	CREATE ROLE boss LOGIN SUPERUSER; CREATE ROLE tenant LOGIN; CREATE ROLE other_tenant LOGIN; CREATE ROLE reader ROLE app;
 	CREATE PROCEDURE put(INOUT n int) LANGUAGE plpgsql AS 'BEGIN INSERT INTO t VALUES (n); COMMIT; END';
-	CREATE FUNCTION seeded() RETURNS int LANGUAGE sql SET seed = 0.5 AS 'SELECT 1';
 	CREATE DATABASE shop; CREATE DATABASE shop_new});
 my $insert = 'INSERT INTO t VALUES (1)';
 my $flush = message('H', '');
@@ -26,7 +26,7 @@ subtest 'replies while a commit waits for the standbys' => sub {
 		'Describe and Flush first' => [ $describe, prepared('p') . sync() ],
 		'... and a simple query' => [ $describe, query("$insert RETURNING n") ],
 		'... and COMMIT' => [ $describe, statement('BEGIN') . prepared('p') . statement('COMMIT') . sync() ],
-		'... and a procedure' => [ $describe, statement('SELECT 1') . statement('CALL put(1)') . sync() ],
+		'... and a procedure' => [ $describe, statement('CALL put(1)') . sync() ],
 		'a pipeline' => [ '', statement($insert) x 1000 . sync() ],
 		'a setting that fills the buffer' => [ $describe, prepared('p') . statement("SELECT FROM set_config('a.b', repeat('x', 9000), true), pg_backend_pid()") . sync() ],
 		map { ("@$_[0] rows of @$_[1] bytes" => [ '', statement($rows->(@$_)) . sync() ], "... in a simple query (@$_)" => [ '', query($rows->(@$_)) ]) }
@@ -103,7 +103,7 @@ subtest 'a switchover' => sub {
 		[ 2, 3 ],
 		'a replication origin' =>
 		  { @boss, before => [ map { "SELECT pg_replication_origin_$_('o<#>')" } qw(create session_setup) ], after => [ 'SELECT 1' => qr/^ended 57P01: .*built-in function/ ] },
-		(map { ($_ => { before => [$_], after => [ 'SELECT 1' => qr/^ended 57P01: .*seed/ ] }) } "SELECT set_config('seed', '0.5', true)", 'SELECT seeded()'),
+		(map { ($_ => { before => [$_], after => [ 'SELECT 1' => qr/^ended 57P01: .*seed/ ] }) } "SELECT set_config('seed', '0.5', false)", 'BEGIN; SET seed = 0.5; ROLLBACK'),
 		'harmless functions' => { before => ['SELECT random(), clock_timestamp(), gen_random_uuid()'], after => [ 'SELECT 1' => 1 ] },
 		'SET ROLE, whose name is reused' => { before => ['SET ROLE reader'], after => [ 'SELECT current_user' => 'former_reader' ] },
 		'SET SESSION AUTHORIZATION likewise' => { @boss, before => ['SET SESSION AUTHORIZATION reader'], after => [ 'SELECT session_user' => 'former_reader' ] });
