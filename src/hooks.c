@@ -561,8 +561,6 @@ static void on_emit_log(ErrorData *error)
 	relay_correct_error(error);
 	vitals_note_error(error);
 	storage_note_error(error);
-	foreach_hook (engine, before_log)
-		engine->before_log();
 	if (next_emit_log != NULL)
 		next_emit_log(error);
 }

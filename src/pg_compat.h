@@ -71,6 +71,15 @@
 #define compat_backend_status(i) pgstat_fetch_stat_local_beentry(i)
 #endif
 
+/* The relation of an xl_smgr_create record. */
+#if PG_VERSION_NUM >= 170000
+#define compat_open_created_relation(create) smgropen((create)->rlocator, INVALID_PROC_NUMBER)
+#elif PG_VERSION_NUM >= 160000
+#define compat_open_created_relation(create) smgropen((create)->rlocator, InvalidBackendId)
+#else
+#define compat_open_created_relation(create) smgropen((create)->rnode, InvalidBackendId)
+#endif
+
 /* Whether one of a PGPROC's lists of locks is empty. */
 #if PG_VERSION_NUM >= 160000
 #define compat_has_no_locks(list) dlist_is_empty(list)

@@ -10,5 +10,8 @@
 #define RESET_SIGNAL_FILE "paxoskv_reset.signal"
 /* U26: the server creates this when it begins an archive recovery, and runs without paxoskv while it exists. */
 #define RESTORED_FILE "paxoskv_restored"
+/* U32: while a line of postgresql.auto.conf includes this file, the server cannot run without physical mode. */
+#define MEMBER_FILE "paxoskv/pgsql_tmp_physical/member.conf"
+#define MEMBER_INCLUDE "include_if_exists '" MEMBER_FILE "'\n"
 
 #endif /* PAXOSKV_BASE_PHYSICAL_FILES_H */

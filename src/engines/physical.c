@@ -11,11 +11,12 @@
 #include "engines/engines.h"
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
+#include "engines/physical/data_files.h"
 #include "engines/physical/decoding.h"
+#include "engines/physical/member_guard.h"
 #include "engines/physical/outcomes.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
-#include "engines/physical/recovery_point.h"
 #include "engines/physical/rejoin.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/statements.h"
@@ -56,7 +57,7 @@ static void start_server(void)
 	receiver_install();
 	physical_wrap_redo();
 	rejoin_wrap_redo();
-	recovery_point_wrap_redo();
+	data_files_wrap_redo();
 }
 
 static Size shmem_size(void)
@@ -81,6 +82,13 @@ static void executor_run(QueryDesc *query, RunStatement next, void *argument)
 	next(argument);
 }
 
+static void run_utility(Utility *utility, RunStatement next, void *argument)
+{
+	physical_run_utility(utility, next, argument);
+	if (IsA(utility->statement->utilityStmt, AlterSystemStmt))
+		member_guard_repair_include();
+}
+
 static void submit(XactEvent event)
 {
 	if (paxoskv_transaction_id[0] != '\0' && physical_needs_quorum(event))
@@ -103,10 +111,9 @@ const EngineHooks physical_hooks = {
 	.login_failed = login_failed,
 	.executor_start = physical_executor_start,
 	.executor_run = executor_run,
-	.run_utility = physical_run_utility,
+	.run_utility = run_utility,
 	.end_statement = physical_end_statement,
 	.object_access = physical_object_access,
-	.before_log = recovery_point_suspend_restartpoints,
 	.refuse = physical_check_commit,
 	.submit = submit,
 	.finish = finish,

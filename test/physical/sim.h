@@ -89,7 +89,8 @@ struct server
 	struct control_origin origin; /* of its last command */
 	bool is_in_flight;
 	struct control_command request; /* an administrator's, if it has a kind */
-	uint64_t stop_ms;
+	uint64_t stop_ms;               /* from then on, a primary writes only its shutdown checkpoint */
+	bool has_last_checkpoint;
 	bool has_joined;
 
 	Wal replayed;
@@ -251,6 +252,7 @@ bool serves_term(const struct node *source, uint64_t term, const struct node *cl
 void flush_wal(struct node *node);
 void run_standby(struct node *node);
 void run_primary(struct node *node);
+bool has_shut_down(struct node *node);
 
 /* server.c */
 void server_stop(struct node *node, uint32_t down_ms);

@@ -272,7 +272,7 @@ void run_primary(struct node *node)
 				   chance(world.write_percent);
 
 	/* The apply worker and the checkpointer need no lease. */
-	if (commits || chance(4))
+	if (!server->has_last_checkpoint && (commits || chance(4)))
 	{
 		struct record *record = wal_append(data->written, data->written->position.timeline, node->id);
 
@@ -298,4 +298,33 @@ void run_primary(struct node *node)
 	}
 	run_senders(node);
 	release_commits(node);
+}
+
+/* A primary writes its shutdown checkpoint, and each sender then ends its stream once the standby has acknowledged that. */
+bool has_shut_down(struct node *node)
+{
+	struct server *server = &node->server;
+	bool has_senders = false;
+
+	if (!server->is_primary)
+		return true;
+	if (!server->has_last_checkpoint)
+	{
+		struct record *record =
+			wal_append(node->data.written, node->data.written->position.timeline, node->id);
+
+		node->data.written = record->checkpoint = record;
+	}
+	server->has_last_checkpoint = true;
+	server->is_admitting = false;
+	EACH_SENDER (sender, server)
+	{
+		sender->is_exiting |= sender->acknowledged_lsn == lsn_of(node->data.written);
+		has_senders |= sender->standby != NULL;
+	}
+	for (struct node *standby = world.nodes; standby < world.nodes + NODES; standby++)
+		if (standby->server.receiver == RECEIVER_STREAMING && standby->server.source == node &&
+			standby->server.upstream->connection != standby->server.connection)
+			standby->server.is_fencing = true;
+	return !has_senders || world.now_ms > server->stop_ms + world.timeout_ms;
 }

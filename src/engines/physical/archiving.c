@@ -3,6 +3,8 @@
  *
  * PostgreSQL marks whatever a standby receives as archived, so the segments that a failed primary had yet to archive would be missing for
  * good.  It also never archives a filler.  At either gap, a restore ends early and reports success.
+ *
+ * So a new primary queues those segments.  If it lacks some, as a fresh clone does, it fetches them from the other members.
  */
 #include "postgres.h"
 
@@ -13,16 +15,24 @@
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
 #include "storage/fd.h"
+#include "utils/builtins.h"
 #include "utils/memutils.h"
 
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
+#include "engines/physical/tunnel.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
 
 /*
  * A failover cannot wait for a whole backlog to be rewritten.  Only its oldest segments can be in the archive already, and its newest is
  * the likeliest to be incomplete.
  */
 #define CLEARED_SEGMENTS_MAX 16
+/* No segment is smaller. */
+#define FETCH_BYTES (1024 * 1024)
+#define FETCH_PAUSE_MS 1000
+#define FETCHED_FILE XLOGDIR "/pgsql_tmp_fetched"
 
 /* The segment that contains a fork is complete only on the new timeline, so the last byte decides. */
 static char *segment_name(XLogSegNo segment, List *history)
@@ -105,17 +115,117 @@ void archiving_take_over(const struct control *control)
 		if (!queue(segment_name(segment, history)))
 			missing = segment;
 	}
-	if (missing != 0)
-		ereport(WARNING,
-				(errmsg("the WAL archive may lack segments up to %s", segment_name(missing, history)),
-				 errdetail("The previous primary had not archived them, and this node does not have them."),
-				 errhint("Take a new backup.")));
+	pg_atomic_write_u64(&physical_board->missing_lsn, missing != 0 ? (missing + 1) * wal_segment_size : 0);
 	pg_atomic_write_u64(&physical_board->archived_lsn, first * wal_segment_size);
 }
+
+/* ---------------------------------------------------------------- fetching */
+
+/* A file of that name can also be a recycled one, or another system's. */
+static bool is_segment_start(const char *bytes, XLogSegNo segment)
+{
+	const XLogLongPageHeaderData *header = (const XLogLongPageHeaderData *) bytes;
+
+	return header->std.xlp_pageaddr == segment * wal_segment_size &&
+		   header->xlp_sysid == GetSystemIdentifier();
+}
+
+/* Returns JOB_FAILED if that node does not have the segment, and JOB_PENDING if it has not told. */
+static enum job_state download(const struct control *control, uint32 node_id, XLogSegNo segment,
+							   const char *name, int file)
+{
+	char *bytes = palloc(FETCH_BYTES);
+
+	for (int offset = 0; offset < wal_segment_size; offset += FETCH_BYTES)
+	{
+		List *values;
+
+		if (!tunnel_query_member(control, node_id,
+								 psprintf("SELECT encode(pg_read_binary_file('" XLOGDIR
+										  "/%s', %d, %d, true), 'hex')",
+										  name, offset, FETCH_BYTES),
+								 &values))
+			return JOB_PENDING;
+		if (linitial(values) == NULL || strlen(linitial(values)) != 2 * FETCH_BYTES)
+			return JOB_FAILED;
+		(void) hex_decode(linitial(values), 2 * FETCH_BYTES, bytes);
+		list_free_deep(values);
+		if (offset == 0 && !is_segment_start(bytes, segment))
+			return JOB_FAILED;
+		if (pwrite(file, bytes, FETCH_BYTES, offset) != FETCH_BYTES)
+			return JOB_PENDING;
+	}
+	return JOB_DONE;
+}
+
+/* A member's copy is complete if its WAL goes further.  One that is down or rejoining may still turn out to have it. */
+static enum job_state ask_members(XLogSegNo segment, const char *name, int file)
+{
+	const struct control *control = physical_read_control();
+	uint32 live = physical_live_places(control);
+	enum job_state result = JOB_FAILED;
+
+	for (int i = 0; i < (int) control->config.n_members && result != JOB_DONE; i++)
+	{
+		uint32 node_id = control->config.members[i].node_id;
+		enum job_state answer = JOB_PENDING;
+
+		if (node_id == (uint32) paxoskv_node_id || control_place(control, node_id) < 0)
+			continue;
+		if ((live >> i & 1) != 0 && control->nodes[i].report.position.lsn >= (segment + 1) * wal_segment_size)
+			answer = download(control, node_id, segment, name, file);
+		if (answer != JOB_FAILED)
+			result = answer;
+	}
+	return result;
+}
+
+/*
+ * Returns whether the segment has been queued, or given up.  Until then the announced position stays, so the members keep their copies.  Only
+ * one segment at a time takes space here.
+ */
+static bool fetch(XLogSegNo segment, const char *name)
+{
+	static XLogSegNo settled = 0;
+	static bool has_warned = false;
+	static uint64 due_ms = 0;
+	enum job_state result;
+	int file;
+
+	if (segment == settled || XLogArchiveIsReadyOrDone(name))
+		return true;
+	if (clock_ms() < due_ms || (file = OpenTransientFile(FETCHED_FILE, O_WRONLY | O_CREAT)) < 0)
+		return false;
+	result = ask_members(segment, name, file);
+	(void) CloseTransientFile(file);
+	if (result == JOB_DONE && durable_rename(FETCHED_FILE, psprintf(XLOGDIR "/%s", name), LOG) == 0)
+	{
+		(void) clear_padding(name, segment);
+		(void) queue(name);
+		settled = segment;
+		return true;
+	}
+	(void) unlink(FETCHED_FILE);
+	if (!has_warned)
+		ereport(
+			WARNING,
+			(errmsg("the WAL archive may lack segments from %s on", name),
+			 errdetail("The previous primary had not archived them, and no running node has supplied them."),
+			 errhint("Start the nodes that are down, or take a new backup.")));
+	has_warned = true;
+	if (result == JOB_FAILED)
+		settled = segment;
+	else
+		due_ms = clock_ms() + FETCH_PAUSE_MS;
+	return result == JOB_FAILED;
+}
+
+/* ---------------------------------------------------------------- on the primary */
 
 void archiving_follow(void)
 {
 	XLogSegNo segment = pg_atomic_read_u64(&physical_board->archived_lsn) / wal_segment_size;
+	XLogSegNo missing_end = pg_atomic_read_u64(&physical_board->missing_lsn) / wal_segment_size;
 	static List *history = NIL;
 
 	if (segment == 0 || RecoveryInProgress() || segment >= GetFlushRecPtr(NULL) / wal_segment_size)
@@ -129,7 +239,20 @@ void archiving_follow(void)
 		MemoryContextSwitchTo(context);
 	}
 	while (segment < GetFlushRecPtr(NULL) / wal_segment_size &&
+		   (segment >= missing_end || fetch(segment, segment_name(segment, history))) &&
 		   !XLogArchiveIsBusy(segment_name(segment, history)))
 		segment++;
 	pg_atomic_write_u64(&physical_board->archived_lsn, segment * wal_segment_size);
+}
+
+bool archiving_finish(void)
+{
+	static char last[MAXFNAMELEN];
+
+	if (!XLogArchivingActive())
+		return true;
+	if (last[0] == '\0')
+		XLogFileName(last, GetWALInsertionTimeLine(), (RequestXLogSwitch(false) - 1) / wal_segment_size,
+					 wal_segment_size);
+	return !XLogArchiveIsBusy(last);
 }

@@ -12,5 +12,7 @@
 extern void archiving_take_over(const struct control *control);
 /* For the WAL keeper: publishes how far the primary's archiver has come. */
 extern void archiving_follow(void);
+/* Before an immediate shutdown of a primary.  The first call ends the current segment.  Returns whether that has been archived. */
+extern bool archiving_finish(void);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_ARCHIVING_H */

@@ -52,9 +52,9 @@ void physical_board_attach(void)
 	pg_atomic_init_u32(&board->is_cloning, 0);
 	pg_atomic_init_u64(&board->keep_lsn, 0);
 	pg_atomic_init_u64(&board->archived_lsn, 0);
+	pg_atomic_init_u64(&board->missing_lsn, 0);
 	pg_atomic_init_u32(&board->is_disk_full, 0);
 	pg_atomic_init_u32(&board->is_stopping, 0);
-	pg_atomic_init_u64(&board->crash_redo_lsn, 0);
 	pg_atomic_init_u64(&board->preference_slot, 0);
 	pg_atomic_init_u64(&board->role_checked_ms, 0);
 	SpinLockInit(&board->receiver.mutex);

@@ -16,9 +16,11 @@
  *	 commit.c			commits that only a quorum can end, and tickets in the WAL
  *	 statements.c		which statements may run on this node
  *	 postmaster.c		starts every server as a standby, and restarts it under the same process ID
- *	 recovery_point.c	keeps the minimum recovery point correct on a former primary
+ *	 member_guard.c		keeps the data from being used or changed outside the cluster
+ *	 local_wal.c		finds a former primary's recovery point, and what a rewind would miss
  *	 node_file.c		what a node remembers about its own data
  *	 rejoin.c			rewinds the data directory, or replaces it with a clone
+ *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
  *	 tunnel.c			runs pg_rewind and pg_basebackup against the primary, with the cluster's credentials
  */
 #ifndef PAXOSKV_ENGINES_PHYSICAL_BOARD_H
@@ -77,6 +79,7 @@ typedef struct SendersBoard
 	uint32 voter_ids[PAXOS_MAX_MEMBERS];
 	int quorum; /* how many standbys among those have to acknowledge a commit */
 	Sender senders[PAXOS_MAX_MEMBERS];
+	uint64 earlier_quorum_lsn; /* of the voters that are no longer counted; protected by SyncRepLock */
 } SendersBoard;
 
 typedef struct PhysicalBoard
@@ -101,11 +104,9 @@ typedef struct PhysicalBoard
 	/* Written by the WAL keeper. */
 	pg_atomic_uint64 keep_lsn;     /* on a standby, also by replay */
 	pg_atomic_uint64 archived_lsn; /* the steward sets it first, at the promotion */
+	pg_atomic_uint64 missing_lsn;  /* only by the steward: this node lacks the unarchived WAL before that */
 	pg_atomic_uint32 is_disk_full;
 	pg_atomic_uint32 is_stopping;
-
-	/* Where a crash recovery began, or 0.  The startup process sets it, and the steward clears it. */
-	pg_atomic_uint64 crash_redo_lsn;
 
 	/* Written by the consensus worker: the last slot that has set a preference. */
 	pg_atomic_uint64 preference_slot;

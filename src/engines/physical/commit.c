@@ -3,9 +3,11 @@
  *
  * PostgreSQL ends a commit's wait for its standbys on a cancel request or a termination, and the commit then becomes visible, although a
  * failover can still lose it.  So both signals are blocked from our pre-commit callback until the transaction has ended: the *shield*.
+ * If the wait ends without a quorum all the same, the server crashes before anyone is told of the commit.
  */
 #include "postgres.h"
 
+#include <pthread.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -18,6 +20,7 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "replication/logicalworker.h"
+#include "replication/syncrep.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
@@ -55,11 +58,17 @@
 static struct
 {
 	bool is_raised;
+	bool must_wait; /* PostgreSQL skips the wait if the commit record is the transaction's only WAL */
 	bool had_cancel;
 	bool had_termination;
 	sigset_t usual_mask;
 	TimeoutId timer;
+	ErrorContextCallback watcher;
 } shield = {.timer = MAX_TIMEOUTS};
+
+static const int shielded_signals[] = {SIGINT, SIGTERM};
+static struct sigaction usual_actions[NSIG];
+static pthread_t main_thread;
 
 static bool has_counted = false;
 
@@ -93,19 +102,74 @@ static void set_synchronous_commit(const char *level)
 							 0, false);
 }
 
-static void raise_shield(void)
+/* A signal that the main thread has blocked goes to any other, such as one that PL/Python has started. */
+static void handle_in_main_thread(int number, siginfo_t *sender, void *context)
+{
+	if (!pthread_equal(pthread_self(), main_thread))
+		(void) pthread_kill(main_thread, number);
+	else if ((usual_actions[number].sa_flags & SA_SIGINFO) != 0)
+		usual_actions[number].sa_sigaction(number, sender, context);
+	else
+		usual_actions[number].sa_handler(number);
+}
+
+static void wrap_handler(int number)
+{
+	struct sigaction action;
+
+	(void) sigaction(number, NULL, &action);
+	if (action.sa_handler == SIG_IGN || action.sa_handler == SIG_DFL)
+		return;
+	usual_actions[number] = action;
+	action.sa_sigaction = handle_in_main_thread;
+	action.sa_flags |= SA_SIGINFO;
+	(void) sigaction(number, &action, NULL);
+}
+
+/* Any other way of ending this process would show the commit to other sessions.  A crash leaves it to the next election. */
+pg_noreturn static void crash_without_quorum(void)
+{
+	error_context_stack = NULL;
+	ereport(PANIC, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+					errmsg("the wait for a commit has ended before a majority had it"),
+					errdetail("The transaction may or may not be committed."),
+					errhint("An extension may have interrupted the wait.")));
+	pg_unreachable();
+}
+
+/* PostgreSQL warns before it gives up the wait, and the commit is still invisible then.  No other message is raised during the wait. */
+static void watch_messages(void *unused)
+{
+	if (shield.is_raised && MyProc->syncRepState == SYNC_REP_WAITING)
+		crash_without_quorum();
+}
+
+static void prepare_shield(void)
+{
+	main_thread = pthread_self();
+	for (size_t i = 0; i < lengthof(shielded_signals); i++)
+		wrap_handler(shielded_signals[i]);
+	if (MyProcPort != NULL)
+		shield.timer = RegisterTimeout(USER_TIMEOUT, give_up_client);
+	shield.watcher.callback = watch_messages;
+}
+
+static void raise_shield(bool must_wait)
 {
 	sigset_t signals;
 
 	if (synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH)
 		set_synchronous_commit("on");
-	if (shield.timer == MAX_TIMEOUTS && MyProcPort != NULL)
-		shield.timer = RegisterTimeout(USER_TIMEOUT, give_up_client);
+	if (shield.watcher.callback == NULL)
+		prepare_shield();
 	CHECK_FOR_INTERRUPTS();
 	(void) sigemptyset(&signals);
-	(void) sigaddset(&signals, SIGINT);
-	(void) sigaddset(&signals, SIGTERM);
+	for (size_t i = 0; i < lengthof(shielded_signals); i++)
+		(void) sigaddset(&signals, shielded_signals[i]);
 	(void) sigprocmask(SIG_BLOCK, &signals, &shield.usual_mask);
+	shield.must_wait = must_wait;
+	shield.watcher.previous = error_context_stack;
+	error_context_stack = &shield.watcher;
 	shield.had_cancel = QueryCancelPending;
 	shield.had_termination = ProcDiePending;
 	QueryCancelPending = ProcDiePending = false;
@@ -121,9 +185,8 @@ static void lower_shield(bool drops_cancel)
 {
 	if (!shield.is_raised)
 		return;
-	/* The death of the postmaster has ended the wait.  Exiting properly would release the locks, and send notifications. */
-	if (ProcDiePending && !postmaster_is_alive())
-		_exit(2);
+	if (error_context_stack == &shield.watcher)
+		error_context_stack = shield.watcher.previous;
 	shield.is_raised = false;
 	if (MyProcPort != NULL)
 		disable_timeout(shield.timer, false);
@@ -265,14 +328,32 @@ void physical_begin_commit(XactEvent event)
 		if (session_status.ticket != 0)
 			(void) log_ticket(TICKET_COMMIT, session_status.commits);
 	}
-	raise_shield();
+	raise_shield(event == XACT_EVENT_PRE_PREPARE || XactLastRecEnd != InvalidXLogRecPtr);
+}
+
+/* The death of the postmaster ends the wait.  Exiting properly would release the locks, and send notifications. */
+static void exit_if_orphaned(void)
+{
+	if (ProcDiePending && !postmaster_is_alive())
+		_exit(2);
 }
 
 /* A transaction that has written no WAL before its commit record does not flush that. */
 static void note_commit(XLogRecPtr end)
 {
-	if (shield.is_raised && end != InvalidXLogRecPtr && !XLogNeedsFlush(end))
+	if (end != InvalidXLogRecPtr && !XLogNeedsFlush(end))
 		node_file_note((struct wal_position){GetWALInsertionTimeLine(), end});
+}
+
+/* The transaction still has its locks, and its client has no answer.  Of a PREPARE's record, only the start is known by now. */
+static void check_wait(XactEvent event)
+{
+	exit_if_orphaned();
+	if (shield.must_wait &&
+		!senders_had_quorum(event == XACT_EVENT_PREPARE ? ProcLastRecPtr + 1 : XactLastCommitEnd))
+		crash_without_quorum();
+	if (event == XACT_EVENT_COMMIT)
+		note_commit(XactLastCommitEnd);
 }
 
 void physical_end_transaction(XactEvent event)
@@ -284,8 +365,8 @@ void physical_end_transaction(XactEvent event)
 		session_expect_commit();
 	}
 	has_counted = false;
-	if (event == XACT_EVENT_COMMIT)
-		note_commit(XactLastCommitEnd);
+	if (event != XACT_EVENT_ABORT && shield.is_raised)
+		check_wait(event);
 	lower_shield(event != XACT_EVENT_ABORT && statement_nesting == 0);
 	term_end_write();
 }
@@ -293,12 +374,23 @@ void physical_end_transaction(XactEvent event)
 /* After an error, the end of the transaction lowers the shield. */
 void physical_finish_prepared(RunStatement next, void *argument)
 {
-	if (!RecoveryInProgress() && !physical_commits_locally())
+	if (RecoveryInProgress() || physical_commits_locally())
 	{
-		(void) term_begin_write("finish a prepared transaction");
-		raise_shield();
+		next(argument);
+		return;
 	}
+	(void) term_begin_write("finish a prepared transaction");
+	raise_shield(false);
 	next(argument);
+	exit_if_orphaned();
+	/* Another extension's hook may have written WAL after the wait, so a missing quorum is no reason to crash. */
+	XLogFlush(XactLastRecEnd);
+	while (!senders_had_quorum(XactLastRecEnd))
+	{
+		pg_usleep(1000);
+		ProcDiePending |= !postmaster_is_alive();
+		exit_if_orphaned();
+	}
 	note_commit(XactLastRecEnd);
 	lower_shield(true);
 }

@@ -27,9 +27,10 @@
 #include "storage/pmsignal.h"
 #include "utils/guc.h"
 
+#include "engines/physical/local_wal.h"
+#include "engines/physical/member_guard.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
-#include "engines/physical/recovery_point.h"
 #include "engines/physical/rejoin.h"
 #include "engines/physical/timelines.h"
 #include "engines/physical/tunnel.h"
@@ -52,6 +53,8 @@
 typedef struct Restarts
 {
 	volatile pid_t requester;
+	volatile unsigned int
+		limit_s; /* if not 0, the restart's shutdown becomes an immediate one after that time */
 	volatile bool has_run;
 	pthread_mutex_t life; /* see postmaster_is_alive() */
 } Restarts;
@@ -165,10 +168,18 @@ static void execute_again(long pause_ms)
 static void at_exit(int code, Datum argument)
 {
 	(void) pthread_mutex_unlock(&restarts->life);
+	(void) alarm(0);
 	if (restarts->requester != 0)
 		execute_again(0);
 	else if (code != 0 && ((restarts->has_run && restart_after_crash) || postmaster_lacks_resources()))
 		execute_again(FAILURE_PAUSE_MS);
+}
+
+/* The workers have exited by then, so only the postmaster can watch the time. */
+static void on_alarm(int number)
+{
+	restarts->requester = getpid();
+	(void) kill(getpid(), SIGQUIT);
 }
 
 /* A stop signal from anyone else wins over a restart.  systemd must not hear "STOPPING=1" of a restart, or it would kill the server. */
@@ -178,6 +189,10 @@ static void on_stop_signal(int number, siginfo_t *sender, void *context)
 		is_stopped = true;
 	else if (notify_socket != NULL)
 		notify_socket[0] = '\0';
+	if (is_stopped)
+		(void) alarm(0);
+	else if (number == SIGINT && restarts->limit_s != 0 && signal(SIGALRM, on_alarm) != SIG_ERR)
+		(void) alarm(restarts->limit_s);
 	if ((server_actions[number].sa_flags & SA_SIGINFO) != 0)
 		server_actions[number].sa_sigaction(number, sender, context);
 	else
@@ -210,13 +225,17 @@ void postmaster_note_running(void)
 	restarts->has_run = true;
 }
 
+void postmaster_restart_cleanly(unsigned int limit_s)
+{
+	restarts->limit_s = limit_s;
+	restarts->requester = MyProcPid;
+	(void) kill(PostmasterPid, SIGINT);
+}
+
 void postmaster_restart(int signal_number)
 {
 	restarts->requester = MyProcPid;
 	(void) kill(PostmasterPid, signal_number);
-	/* An exit would unseal the WAL (U23) before the signal has reached the other processes. */
-	while (signal_number == SIGQUIT && LWLockHeldByMe(WALWriteLock) && PostmasterIsAlive())
-		pg_usleep(POLL_MS * 1000L);
 	proc_exit(0);
 }
 
@@ -375,9 +394,13 @@ bool postmaster_runs_restored_data(void)
 	{
 		create_file(RESTORED_FILE);
 		fsync_fname(".", true);
+		member_guard_remove_signal();
 	}
 	else if (access(RESTORED_FILE, F_OK) != 0 || access(RESET_SIGNAL_FILE, F_OK) == 0)
 		return false;
+	/* U32: the guard would stop a former member that has been disarmed for a restore, and that has yet to join the new cluster. */
+	if (access(RECOVERY_SIGNAL_FILE, F_OK) != 0)
+		override("restore_command", "");
 	override("listen_addresses", "");
 	override("archive_command", "");
 	override("archive_library", "");
@@ -416,6 +439,8 @@ void postmaster_start(void)
 						errdetail("The server would write WAL that its cluster does not know of.")));
 	open_node_file();
 	save_command_line();
+	if (node_file->phase == REJOIN_NONE)
+		member_guard_check_data();
 	if (node_file->phase != REJOIN_NONE)
 		rejoin();
 	override_settings();
@@ -425,8 +450,8 @@ void postmaster_start(void)
 
 void postmaster_start_as_standby(void)
 {
-	recovery_point_forget_promotion();
-	create_file(STANDBY_SIGNAL_FILE);
+	local_wal_set_recovery_point();
+	member_guard_create_signal();
 	n_lives++;
 	timelines_block_promotion();
 	timelines_drop_last_fillers();

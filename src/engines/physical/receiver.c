@@ -422,7 +422,14 @@ static void detach(int code, Datum argument)
 	SpinLockRelease(&board->mutex);
 }
 
-/* The workers of subscriptions use the same table.  A function that a later version calls in the receiver is missing here, and crashes it. */
+static void refuse_unknown_call(void)
+{
+	ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("paxoskv cannot run physical mode on this version of PostgreSQL"),
+					errdetail("The WAL receiver has called a function that paxoskv does not provide.")));
+}
+
+/* The workers of subscriptions use the same table. */
 static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_PARAMETERS, const char *name,
 										   char **error)
 {
@@ -439,6 +446,10 @@ static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_
 
 	if (MyBackendType != B_WAL_RECEIVER)
 		return next_connect(conninfo, COMPAT_CONNECT_ARGUMENTS, name, error);
+	for (void (**entry)(void) = (void (**)(void)) & functions; (char *) entry < (char *) (&functions + 1);
+		 entry++)
+		if (*entry == NULL)
+			*entry = refuse_unknown_call;
 	WalReceiverFunctions = &functions;
 	before_shmem_exit(detach, (Datum) 0);
 	SpinLockAcquire(&board->mutex);

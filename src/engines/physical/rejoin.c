@@ -21,6 +21,8 @@
 #include "storage/fd.h"
 
 #include "pg_compat.h"
+#include "engines/physical/data_files.h"
+#include "engines/physical/local_wal.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/rejoin.h"
 #include "engines/physical/tunnel.h"
@@ -36,95 +38,15 @@
 #define SAVED_SLOT NODE_DIRECTORY "/slot"
 #define REWIND_ATTEMPTS 3
 
-/* These move as a whole.  The other directories are emptied at each start, except for "global" and pg_wal. */
-static const char *const directories[] = {"base",        "pg_commit_ts", "pg_logical", "pg_multixact",
-										  "pg_replslot", "pg_serial",    "pg_stat",    "pg_subtrans",
-										  TABLESPACES,   "pg_twophase",  "pg_xact"};
-
-/* ---------------------------------------------------------------- files */
-
-static bool exists(const char *path)
+/* These move as a whole, and the next ones file by file.  The other directories are emptied at each start. */
+static const char *const directories[] = {"pg_commit_ts", "pg_logical", "pg_multixact", "pg_replslot",
+										  "pg_serial",    "pg_stat",    "pg_subtrans",  TABLESPACES,
+										  "pg_twophase",  "pg_xact"};
+static const struct
 {
-	struct stat status;
-
-	if (lstat(path, &status) == 0)
-		return true;
-	if (errno != ENOENT)
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not stat file \"%s\": %m", path)));
-	return false;
-}
-
-static char *join(const char *directory, const char *name)
-{
-	return psprintf("%s/%s", directory, name);
-}
-
-/* Returns NIL if the directory is missing. */
-static List *names_in(const char *path)
-{
-	DIR *directory = exists(path) ? AllocateDir(path) : NULL;
-	List *names = NIL;
-
-	if (directory == NULL && errno == ENOENT)
-		return NIL;
-	for (struct dirent *entry; (entry = ReadDir(directory, path)) != NULL;)
-		if (entry->d_name[0] != '.' && strcmp(entry->d_name, "lost+found") != 0)
-			names = lappend(names, pstrdup(entry->d_name));
-	(void) FreeDir(directory);
-	return names;
-}
-
-/* Returns NULL unless that is a symbolic link. */
-static char *link_target(const char *path)
-{
-	char target[MAXPGPATH];
-	ssize_t length = readlink(path, target, sizeof(target));
-
-	return length > 0 ? pnstrdup(target, length) : NULL;
-}
-
-/* This follows no symbolic link. */
-static void remove_tree(const char *path)
-{
-	if (unlink(path) != 0 && errno != ENOENT && !rmtree(path, true))
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not remove directory \"%s\"", path)));
-}
-
-static void move(const char *from, const char *to)
-{
-	if (exists(from) && rename(from, to) != 0)
-		ereport(FATAL,
-				(errcode_for_file_access(), errmsg("could not rename file \"%s\" to \"%s\": %m", from, to)));
-}
-
-/* Moves all entries but one to another directory, or removes them if that is NULL. */
-static void move_entries(const char *from, const char *to, const char *except)
-{
-	ListCell *cell;
-
-	foreach (cell, names_in(from))
-		if (strcmp(lfirst(cell), except) != 0 && to != NULL)
-			move(join(from, lfirst(cell)), join(to, lfirst(cell)));
-		else if (strcmp(lfirst(cell), except) != 0)
-			remove_tree(join(from, lfirst(cell)));
-}
-
-static void make_link(const char *target, const char *path)
-{
-	const char *temporary = NODE_DIRECTORY "/link";
-
-	(void) unlink(temporary);
-	if (symlink(target, temporary) != 0)
-		ereport(FATAL,
-				(errcode_for_file_access(), errmsg("could not create symbolic link \"%s\": %m", path)));
-	move(temporary, path);
-}
-
-static void make_directory(const char *path)
-{
-	if (pg_mkdir_p(pstrdup(path), pg_dir_create_mode) != 0)
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not create directory \"%s\": %m", path)));
-}
+	const char *path;
+	const char *stage;
+} shared_directories[] = {{"base", STAGE "/base"}, {"global", STAGE "/global"}, {XLOGDIR, WAL_STAGE}};
 
 static void sync_directories(void)
 {
@@ -132,7 +54,7 @@ static void sync_directories(void)
 										  STAGE, STAGE "/global"};
 
 	for (size_t i = 0; i < lengthof(changed); i++)
-		if (exists(changed[i]))
+		if (file_exists(changed[i]))
 			fsync_fname(changed[i], true);
 }
 
@@ -143,14 +65,14 @@ static bool is_taken(const char *location)
 {
 	ListCell *cell;
 
-	foreach (cell, names_in(TABLESPACES))
+	foreach (cell, file_names_in(TABLESPACES))
 	{
-		const char *ours = link_target(join(TABLESPACES, lfirst(cell)));
+		const char *ours = file_link_target(file_join(TABLESPACES, lfirst(cell)));
 
 		if (ours != NULL && strcmp(ours, location) == 0)
 			return false;
 	}
-	return exists(join(location, TABLESPACE_VERSION_DIRECTORY));
+	return file_exists(file_join(location, TABLESPACE_VERSION_DIRECTORY));
 }
 
 /* Returns the primary's tablespaces as "OID path". */
@@ -165,7 +87,7 @@ static bool list_tablespaces(const struct control *control, List **rows)
 /* Returns where this node keeps one of those, or NULL if it has no place for it.  One that it has already stays where it is. */
 static char *locate(char *row)
 {
-	char *location = link_target(psprintf(TABLESPACES "/%u", atooid(row)));
+	char *location = file_link_target(psprintf(TABLESPACES "/%u", atooid(row)));
 	char *path = strchr(row, ' ') + 1;
 
 	return location != NULL ? location : is_taken(path) ? NULL : path;
@@ -193,9 +115,9 @@ static void redo_tablespace(XLogReaderState *record)
 					location)));
 	}
 	/* The link comes first, or after a crash the directory would seem to be another server's. */
-	make_directory(location);
-	make_link(location, psprintf(TABLESPACES "/%u", create->ts_id));
-	make_directory(join(location, TABLESPACE_VERSION_DIRECTORY));
+	file_make_directory(location);
+	file_make_link(location, psprintf(TABLESPACES "/%u", create->ts_id));
+	file_make_directory(file_join(location, TABLESPACE_VERSION_DIRECTORY));
 	fsync_fname(location, true);
 	fsync_fname(TABLESPACES, true);
 }
@@ -232,45 +154,49 @@ static void enter(RejoinPhase phase)
 
 static void remove_stage(void)
 {
-	remove_tree(STAGE);
-	remove_tree(WAL_STAGE);
+	file_remove_tree(STAGE);
+	file_remove_tree(WAL_STAGE);
 }
 
-/* The links to the tablespaces remain. */
+/* The links to the tablespaces remain.  The first directory goes first, so its absence shows that this has begun. */
 static void remove_data(void)
 {
 	ListCell *cell;
 
-	foreach (cell, names_in(TABLESPACES))
-	{
-		char *path = join(TABLESPACES, lfirst(cell));
-		char *location = link_target(path);
-
-		remove_tree(location != NULL ? join(path, TABLESPACE_VERSION_DIRECTORY) : path);
-		if (location != NULL && access(path, F_OK) == 0)
-			fsync_fname(path, true);
-	}
 	for (size_t i = 0; i < lengthof(directories); i++)
 		if (strcmp(directories[i], TABLESPACES) != 0)
-			remove_tree(directories[i]);
-	move_entries("global", NULL, "pg_control");
-	move_entries(XLOGDIR, NULL, INNER_STAGE);
-	remove_tree(BACKUP_LABEL_FILE);
-	remove_tree(TABLESPACE_MAP);
+			file_remove_tree(directories[i]);
+	foreach (cell, file_names_in(TABLESPACES))
+	{
+		char *path = file_join(TABLESPACES, lfirst(cell));
+
+		data_files_move(file_join(path, TABLESPACE_VERSION_DIRECTORY), NULL);
+		(void) rmdir(file_join(path, TABLESPACE_VERSION_DIRECTORY));
+		(void) rmdir(path);
+	}
+	for (size_t i = 0; i < lengthof(shared_directories); i++)
+		data_files_move(shared_directories[i].path, NULL);
+	file_remove_tree(BACKUP_LABEL_FILE);
+	file_remove_tree(TABLESPACE_MAP);
 }
 
 static void unstage_tablespace(const char *path)
 {
-	char *stage = link_target(path);
+	char *stage = file_link_target(path);
 	char *location;
 
 	if (stage == NULL || !pg_str_endswith(stage, "/" INNER_STAGE))
 		return;
 	location = pnstrdup(stage, strlen(stage) - strlen("/" INNER_STAGE));
-	move(join(stage, TABLESPACE_VERSION_DIRECTORY), join(location, TABLESPACE_VERSION_DIRECTORY));
-	remove_tree(stage);
+	data_files_unstage(file_join(stage, TABLESPACE_VERSION_DIRECTORY),
+					   file_join(location, TABLESPACE_VERSION_DIRECTORY));
+	file_remove_tree(stage);
 	fsync_fname(location, true);
-	make_link(location, path);
+	/* A rewind that was undone has left a new tablespace empty. */
+	if (file_exists(file_join(location, TABLESPACE_VERSION_DIRECTORY)))
+		file_make_link(location, path);
+	else
+		file_remove_tree(path);
 }
 
 /* Moves everything but pg_control and backup_label from the stage into the data directory. */
@@ -279,13 +205,13 @@ static void unstage_data(void)
 	ListCell *cell;
 
 	for (size_t i = 0; i < lengthof(directories); i++)
-		if (!exists(directories[i]))
-			move(join(STAGE, directories[i]), directories[i]);
-	move(SAVED_SLOT, SLOT);
-	move_entries(STAGE "/global", "global", "pg_control");
-	move_entries(WAL_STAGE, XLOGDIR, "");
-	foreach (cell, names_in(TABLESPACES))
-		unstage_tablespace(join(TABLESPACES, lfirst(cell)));
+		if (!file_exists(directories[i]))
+			file_move(file_join(STAGE, directories[i]), directories[i]);
+	file_move(SAVED_SLOT, SLOT);
+	for (size_t i = 0; i < lengthof(shared_directories); i++)
+		data_files_unstage(shared_directories[i].stage, shared_directories[i].path);
+	foreach (cell, file_names_in(TABLESPACES))
+		unstage_tablespace(file_join(TABLESPACES, lfirst(cell)));
 }
 
 /* ---------------------------------------------------------------- rewinding */
@@ -298,20 +224,60 @@ void rejoin_order_rewind(const struct control *control, struct wal_position repl
 	enter(REJOIN_ORDERED);
 }
 
+/* The link comes first, because that is how an undo finds the files. */
+static void stage_tablespace(const char *link, const char *location)
+{
+	char *stage = file_join(location, INNER_STAGE);
+
+	file_remove_tree(stage);
+	file_make_directory(stage);
+	file_make_link(stage, link);
+	fsync_fname(location, true);
+	fsync_fname(TABLESPACES, true);
+	data_files_move(file_join(location, TABLESPACE_VERSION_DIRECTORY),
+					file_join(stage, TABLESPACE_VERSION_DIRECTORY));
+	(void) rmdir(file_join(location, TABLESPACE_VERSION_DIRECTORY));
+}
+
+/* The primary's new tablespaces get a stage too, or pg_rewind would copy the files beside them over those that this machine has there. */
+static void stage_tablespaces(List *rows)
+{
+	ListCell *cell;
+
+	foreach (cell, file_names_in(TABLESPACES))
+	{
+		char *link = file_join(TABLESPACES, lfirst(cell));
+		char *location = file_link_target(link);
+
+		if (location != NULL)
+			stage_tablespace(link, location[0] == '/' ? location
+													  : psprintf("%s/" TABLESPACES "/%s", DataDir, location));
+	}
+	foreach (cell, rows)
+	{
+		char *link = psprintf(TABLESPACES "/%u", atooid(lfirst(cell)));
+
+		if (!file_exists(link))
+			stage_tablespace(link, strchr(lfirst(cell), ' ') + 1);
+	}
+}
+
 /*
  * pg_rewind takes the end of the WAL from pg_control, where it only covers the pages that were written.  It would leave diverged WAL
  * behind that point in place.  Version 15 also takes the timeline from the last checkpoint, which may have been on an earlier one (U18).
  */
-static void stage_data(ControlFileData *file)
+static void stage_data(ControlFileData *file, List *tablespaces)
 {
 	int copy;
 
-	make_directory(STAGE "/global");
-	move(SLOT, SAVED_SLOT);
+	file_make_directory(STAGE "/global");
+	file_move(SLOT, SAVED_SLOT);
+	stage_tablespaces(tablespaces);
 	for (size_t i = 0; i < lengthof(directories); i++)
-		move(directories[i], join(STAGE, directories[i]));
-	move_entries("global", STAGE "/global", "pg_control");
-	make_link(join(DataDir, XLOGDIR), STAGE "/" XLOGDIR);
+		file_move(directories[i], file_join(STAGE, directories[i]));
+	for (size_t i = 0; i < lengthof(shared_directories); i++)
+		data_files_move(shared_directories[i].path, shared_directories[i].stage);
+	file_make_link(file_join(DataDir, WAL_STAGE), STAGE "/" XLOGDIR);
 	file->minRecoveryPoint = node_file->replayed.lsn;
 	file->minRecoveryPointTLI = node_file->replayed.timeline;
 	if (COMPAT_REWIND_GOES_BY_CHECKPOINT)
@@ -344,8 +310,9 @@ static bool prepare_tablespace(char *row)
 {
 	char *path = strchr(row, ' ') + 1;
 
-	return exists(psprintf(TABLESPACES "/%u", atooid(row))) ||
-		   (!exists(join(path, TABLESPACE_VERSION_DIRECTORY)) && pg_mkdir_p(path, pg_dir_create_mode) == 0);
+	return file_exists(psprintf(TABLESPACES "/%u", atooid(row))) ||
+		   (!file_exists(file_join(path, TABLESPACE_VERSION_DIRECTORY)) &&
+			pg_mkdir_p(path, pg_dir_create_mode) == 0);
 }
 
 /* These are only recycled files, which can take as much space as "max_wal_size". */
@@ -353,7 +320,7 @@ static void remove_future_segments(int segment_bytes)
 {
 	ListCell *cell;
 
-	foreach (cell, names_in(XLOGDIR))
+	foreach (cell, file_names_in(XLOGDIR))
 	{
 		TimeLineID timeline;
 		XLogSegNo segment;
@@ -362,7 +329,34 @@ static void remove_future_segments(int segment_bytes)
 			continue;
 		XLogFromFileName((char *) lfirst(cell), &timeline, &segment, segment_bytes);
 		if (segment > node_file->replayed.lsn / segment_bytes)
-			remove_tree(join(XLOGDIR, lfirst(cell)));
+			file_remove_tree(file_join(XLOGDIR, lfirst(cell)));
+	}
+}
+
+/* U26: pg_rewind removes the segments that the primary lacks, although that may be waiting to fetch them for the archive. */
+static void keep_unarchived_segments(const struct control *control, List *wal_files)
+{
+	XLogSegNo end = control->fork.lsn / wal_segment_size;
+	TimeLineID timeline;
+	XLogSegNo segment;
+	ListCell *cell;
+
+	foreach (cell, wal_files)
+	{
+		const char *name = strchr(lfirst(cell), ' ') + 1;
+
+		if (!IsXLogFileName(name))
+			continue;
+		XLogFromFileName(name, &timeline, &segment, wal_segment_size);
+		end = Min(end, segment);
+	}
+	foreach (cell, control->archived_lsn != 0 ? file_names_in(WAL_STAGE) : NIL)
+	{
+		if (!IsXLogFileName((char *) lfirst(cell)))
+			continue;
+		XLogFromFileName((char *) lfirst(cell), &timeline, &segment, wal_segment_size);
+		if (segment >= control->archived_lsn / wal_segment_size && segment < end)
+			file_link(file_join(WAL_STAGE, lfirst(cell)), file_join(XLOGDIR, lfirst(cell)));
 	}
 }
 
@@ -373,7 +367,7 @@ static bool has_room_for(List *wal_files)
 	ListCell *cell;
 
 	foreach (cell, wal_files)
-		if (!exists(join(XLOGDIR, strchr(lfirst(cell), ' ') + 1)))
+		if (!file_exists(file_join(XLOGDIR, strchr(lfirst(cell), ' ') + 1)))
 			bytes += strtou64(lfirst(cell), NULL, 10);
 	if (!disk_has_less_than(XLOGDIR, bytes, 1))
 		return true;
@@ -384,6 +378,38 @@ static bool has_room_for(List *wal_files)
 	return false;
 }
 
+/* Returns what a rewind would get wrong, or NULL.  "source" has the primary's version of checksums, and its timeline history. */
+static const char *find_hazard(const ControlFileData *file, List *source)
+{
+	/* pg_rewind copies the primary's pg_control, but not all pages. */
+	if (strtoul(linitial(source), NULL, 10) != file->data_checksum_version)
+		return "Only one of this node and the primary has data checksums.";
+	if (local_wal_may_leave_hints(file->checkPoint, node_file->replayed, lsecond(source)))
+		return "A transaction that the cluster has lost began before the last common checkpoint, and may "
+			   "have "
+			   "left hint bits.";
+	return NULL;
+}
+
+static bool is_rewind_safe(const ControlFileData *file, List *source)
+{
+	const char *hazard = find_hazard(file, source);
+
+	if (hazard != NULL)
+		ereport(LOG, (errmsg("paxoskv cannot rewind the data directory"), errdetail_internal("%s", hazard)));
+	return hazard == NULL;
+}
+
+static bool describe_source(const struct control *control, List **source)
+{
+	return tunnel_query(control,
+						psprintf("SELECT data_page_checksum_version, pg_read_file('" XLOGDIR
+								 "/%08X.history') "
+								 "FROM pg_control_init()",
+								 (TimeLineID) control->term),
+						source);
+}
+
 /* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
 static RejoinPhase rewind_data(void)
 {
@@ -391,12 +417,16 @@ static RejoinPhase rewind_data(void)
 	ControlFileData *file = read_control_file();
 	List *tablespaces;
 	List *wal_files;
+	List *source;
 	ListCell *cell;
 
 	if (file->state != DB_SHUTDOWNED_IN_RECOVERY ||
 		!control_decode(control, node_file->control, node_file->control_length) ||
 		!is_source_ready(control) || !list_tablespaces(control, &tablespaces) ||
+		!describe_source(control, &source) ||
 		!tunnel_query(control, "SELECT concat(size, ' ', name) FROM pg_ls_waldir()", &wal_files))
+		return REJOIN_NONE;
+	if ((node_file->cannot_rewind = !is_rewind_safe(file, source)))
 		return REJOIN_NONE;
 	foreach (cell, tablespaces)
 		if ((node_file->cannot_rewind = !prepare_tablespace(lfirst(cell))))
@@ -406,7 +436,8 @@ static RejoinPhase rewind_data(void)
 	if ((node_file->cannot_rewind = !has_room_for(wal_files)))
 		return REJOIN_NONE;
 	enter(REJOIN_UNDO);
-	stage_data(file);
+	stage_data(file, tablespaces);
+	keep_unarchived_segments(control, wal_files);
 	/* A failure of the real run costs the data, so a dry run first reads all that it will need.  A lost connection must not cost a clone. */
 	if (!run_pg_rewind(control, true))
 	{
@@ -417,7 +448,7 @@ static RejoinPhase rewind_data(void)
 	if (!run_pg_rewind(control, false))
 		return REJOIN_TAINTED;
 	/* Without a label, pg_rewind has found nothing to do, although the primary has refused this WAL. */
-	if ((node_file->cannot_rewind = !exists(STAGE "/" BACKUP_LABEL_FILE)))
+	if ((node_file->cannot_rewind = !file_exists(STAGE "/" BACKUP_LABEL_FILE)))
 		return REJOIN_UNDO;
 	ereport(LOG, (errmsg("paxoskv has rewound the data directory")));
 	return REJOIN_MOVING;
@@ -434,12 +465,19 @@ static RejoinPhase discard_data(void)
 	remove_data();
 	remove_stage();
 	if (!tunnel_run(NULL, lappend(words, psprintf("--waldir=%s/" WAL_STAGE, DataDir))))
-		ereport(FATAL,
-				(errmsg("paxoskv could not create an empty database in place of the half-rewound one")));
+		ereport(FATAL, (errmsg("paxoskv could not create an empty database in place of the discarded one")));
 	node_file->is_disowned = true;
-	ereport(LOG, (errmsg("paxoskv has discarded the data directory, because its rewind was interrupted"),
-				  errdetail("The node will clone the primary.")));
+	ereport(LOG,
+			(errmsg("paxoskv has discarded the data directory"),
+			 errdetail("Its rewind was interrupted, or it was changed outside the cluster. The node will "
+					   "clone the primary.")));
 	return REJOIN_MOVING;
+}
+
+void rejoin_order_discard(void)
+{
+	node_file->system_id = read_control_file()->system_identifier;
+	enter(REJOIN_TAINTED);
 }
 
 /* ---------------------------------------------------------------- cloning */
@@ -464,11 +502,11 @@ static char *map_tablespace(char *row)
 						errhint("Remove them, or create the symbolic link \"%s/" TABLESPACES
 								"/%u\" to an empty directory.",
 								DataDir, atooid(row))));
-	remove_tree(join(location, INNER_STAGE));
+	file_remove_tree(file_join(location, INNER_STAGE));
 	appendStringInfoString(option, "--tablespace-mapping=");
 	append_escaped(option, path);
 	appendStringInfoChar(option, '=');
-	append_escaped(option, join(location, INNER_STAGE));
+	append_escaped(option, file_join(location, INNER_STAGE));
 	return option->data;
 }
 
@@ -490,7 +528,7 @@ bool rejoin_stage_clone(const struct control *control)
 	remove_stage();
 	foreach (cell, tablespaces)
 		if (locate(lfirst(cell)) != NULL)
-			remove_tree(join(locate(lfirst(cell)), INNER_STAGE));
+			file_remove_tree(file_join(locate(lfirst(cell)), INNER_STAGE));
 	return false;
 }
 
@@ -503,11 +541,11 @@ void rejoin_order_install(void)
 static RejoinPhase make_room_for_clone(void)
 {
 	/* pg_basebackup writes this file last.  Somebody may have cleaned up the stage. */
-	if (!exists(STAGE "/" XLOG_CONTROL_FILE))
-		return exists("base") ? REJOIN_NONE : REJOIN_TAINTED;
+	if (!file_exists(STAGE "/" XLOG_CONTROL_FILE))
+		return file_exists(directories[0]) ? REJOIN_NONE : REJOIN_TAINTED;
 	remove_data();
-	remove_tree(TABLESPACES);
-	remove_tree(REPLACE_SIGNAL_FILE);
+	file_remove_tree(TABLESPACES);
+	file_remove_tree(REPLACE_SIGNAL_FILE);
 	node_file->is_disowned = node_file->cannot_rewind = false;
 	ereport(LOG, (errmsg("paxoskv has replaced the data directory with a clone")));
 	return REJOIN_MOVING;
@@ -530,9 +568,9 @@ static RejoinPhase take_step(void)
 			return make_room_for_clone();
 		case REJOIN_MOVING:
 			unstage_data();
-			move(STAGE "/" BACKUP_LABEL_FILE, BACKUP_LABEL_FILE);
+			file_move(STAGE "/" BACKUP_LABEL_FILE, BACKUP_LABEL_FILE);
 			sync_directories();
-			move(STAGE "/" XLOG_CONTROL_FILE, XLOG_CONTROL_FILE);
+			file_move(STAGE "/" XLOG_CONTROL_FILE, XLOG_CONTROL_FILE);
 			break;
 		case REJOIN_UNDO:
 			unstage_data();
@@ -547,14 +585,16 @@ static RejoinPhase take_step(void)
 void rejoin_forget_cluster(void)
 {
 	char log_directory[MAXPGPATH];
+	ListCell *cell;
 
 	paxoskv_settings_log_directory(log_directory);
-	move_entries(log_directory, NULL, "");
-	if (exists(log_directory))
+	foreach (cell, file_names_in(log_directory))
+		file_remove_tree(file_join(log_directory, lfirst(cell)));
+	if (file_exists(log_directory))
 		fsync_fname(log_directory, true);
-	remove_tree(NODE_DIRECTORY);
+	file_remove_tree(NODE_DIRECTORY);
 	remove_stage();
-	remove_tree(RESTORED_FILE);
+	file_remove_tree(RESTORED_FILE);
 }
 
 bool rejoin_at_start(const struct control *unused)

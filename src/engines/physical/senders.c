@@ -13,12 +13,15 @@
 #include "access/table.h"
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_control.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
+#include "replication/slot.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
 #include "storage/ipc.h"
+#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
@@ -125,15 +128,35 @@ static void pause_or_refuse(uint64 term, uint64 deadline)
 	term_sleep(POLL_MS);
 }
 
+/* U23: if no member waits for the shutdown checkpoint, an outside standby must not get it either, because it would diverge. */
+static void end_outside_senders(void)
+{
+	bool is_found;
+	const ControlFileData *file = ShmemInitStruct("Control File", sizeof(ControlFileData), &is_found);
+
+	for (int i = 0; i < max_wal_senders && file->state != DB_SHUTDOWNED; i++)
+	{
+		pid_t pid = WalSndCtl->walsnds[i].pid;
+
+		if (pid != 0)
+			(void) kill(pid, SIGTERM);
+	}
+}
+
 /* PostgreSQL assigns a sender's own slot after the login, and so releases it before this, when other senders count it no longer. */
 static void release_entry(int code, Datum entry)
 {
 	SendersBoard *board = &physical_board->senders;
+	bool is_last = true;
 
 	Assert(MyWalSnd == NULL);
 	SpinLockAcquire(&board->mutex);
 	*(Sender *) DatumGetPointer(entry) = (Sender){0};
+	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+		is_last &= board->senders[i].node_id == 0;
 	SpinLockRelease(&board->mutex);
+	if (is_last && pg_atomic_read_u32(&primary_board->is_retiring) != 0)
+		end_outside_senders();
 	primary_wake(TERM_KEEPER);
 }
 
@@ -173,6 +196,8 @@ static bool try_take_entry(uint64 term, uint32 node_id)
 	if (quorum > 0)
 		SetConfigOption("synchronous_standby_names", psprintf("ANY %d (*)", quorum), PGC_SIGHUP,
 						PGC_S_OVERRIDE);
+	if (quorum > 0 && (SyncRepConfig == NULL || SyncRepConfig->num_sync != quorum))
+		elog(FATAL, "could not set the quorum of this WAL sender");
 	return true;
 }
 
@@ -220,6 +245,13 @@ static void override_settings(void)
 	worker_apply_settings(settings, lengthof(settings));
 }
 
+static bool is_primary_of(uint32 node_id, uint64 term)
+{
+	uint64 known;
+
+	return board_read_term(&known) == node_id && known == term;
+}
+
 void senders_admit(Port *port, uint32 node_id, const char *request)
 {
 	uint64 deadline = request_deadline();
@@ -227,6 +259,7 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 	struct wal_position reach;
 	unsigned long long term;
 	unsigned long long lsn;
+	bool is_from_primary;
 
 	StaticAssertStmt(STORE_DIGITS == 32, "the format has the length of a store ID");
 	if (sscanf(request, REQUEST_FORMAT("%32s"), &term, store, &reach.timeline, &lsn) != 4 ||
@@ -234,10 +267,13 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 		ereport(FATAL,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid request from node %u", node_id)));
 	reach.lsn = lsn;
-	while (RecoveryInProgress())
+	/* U26: the primary may ask a standby for WAL that the archive lacks. */
+	is_from_primary = !am_walsender && is_primary_of(node_id, term);
+	while (!is_from_primary && RecoveryInProgress())
 		pause_or_refuse(term, deadline);
 	/* F1: a server that has been replaced may still be running under the same node ID. */
-	if (GetWALInsertionTimeLine() != term || strcmp(store, store_text(physical_read_control(), node_id)) != 0)
+	if ((!is_from_primary && GetWALInsertionTimeLine() != term) ||
+		strcmp(store, store_text(physical_read_control(), node_id)) != 0)
 		refuse(term);
 	if (reach.timeline != 0)
 	{
@@ -275,7 +311,12 @@ void paxoskv_role_keeper_main(Datum argument)
 /* PostgreSQL never lowers these positions, and has no function that ends waits without a standby. */
 static void set_acknowledged(XLogRecPtr lsn)
 {
+	SendersBoard *board = &physical_board->senders;
+
 	LWLockAcquire(SyncRepLock, LW_EXCLUSIVE);
+	/* A single voter acknowledges all positions in advance, but a commit waits only after its flush. */
+	board->earlier_quorum_lsn =
+		Max(board->earlier_quorum_lsn, Min(WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH], GetFlushRecPtr(NULL)));
 	for (int mode = 0; mode < NUM_SYNC_REP_WAIT_MODE; mode++)
 		WalSndCtl->lsn[mode] = lsn;
 	for (int i = 0; i < MaxBackends && lsn != 0; i++)
@@ -300,6 +341,20 @@ uint64 senders_quorum_lsn(void)
 	lsn = WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH];
 	LWLockRelease(SyncRepLock);
 	return lsn;
+}
+
+/* Every commit calls this, and nearly always passes without the lock. */
+bool senders_had_quorum(uint64 lsn)
+{
+	bool had_quorum =
+		SIZEOF_VOID_P == 8 && *(volatile XLogRecPtr *) &WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH] >= lsn;
+
+	if (had_quorum)
+		return true;
+	LWLockAcquire(SyncRepLock, LW_SHARED);
+	had_quorum = Max(WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH], physical_board->senders.earlier_quorum_lsn) >= lsn;
+	LWLockRelease(SyncRepLock);
+	return had_quorum;
 }
 
 /* A single voter stops acknowledging its own commits here, so that the barrier, which is read afterwards, covers them all. */
@@ -337,6 +392,20 @@ void senders_isolate(uint32 node_id)
 	SpinLockAcquire(&board->mutex);
 	board->only_id = node_id;
 	SpinLockRelease(&board->mutex);
+}
+
+void senders_end_consumers(void)
+{
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+		pid_t pid = slot->active_pid;
+
+		if (slot->in_use && SlotIsLogical(slot) && pid != 0)
+			(void) kill(pid, SIGTERM);
+	}
+	LWLockRelease(ReplicationSlotControlLock);
 }
 
 static XLogRecPtr acknowledged_to(pid_t sender)

@@ -38,9 +38,13 @@ extern void senders_repair_role(void);
 extern void senders_close(void);
 extern void senders_open(const struct control *control);
 extern void senders_isolate(uint32 node_id);
+/* Before a transfer's shutdown, which would wait until each consumer of logical decoding has confirmed all WAL. */
+extern void senders_end_consumers(void);
 /* Terminates the senders that are no longer admitted, and sets "senders" and "successor_lsn". */
 extern void senders_tend(struct steward_facts *facts);
 /* Returns how far a quorum has acknowledged the WAL. */
 extern uint64 senders_quorum_lsn(void);
+/* Whether a quorum has ever acknowledged that position, even if the voters have changed since. */
+extern bool senders_had_quorum(uint64 lsn);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_SENDERS_H */

@@ -22,10 +22,10 @@
 
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
+#include "engines/physical/member_guard.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
-#include "engines/physical/recovery_point.h"
 #include "engines/physical/rejoin.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/switchover.h"
@@ -38,7 +38,6 @@
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
-#include "store/shared/tickets.h"
 #include "store/shared/vitals.h"
 #include "store/shared/workers.h"
 
@@ -51,6 +50,10 @@
 #define REWIND_PAUSES_MAX 30
 /* U12: how long commits without a quorum may hold up a shutdown. */
 #define STOP_MS 3000
+/* U26: how long the archiver then gets for the last segment, which has the acknowledged commits too. */
+#define LAST_SEGMENT_MS 20000
+/* U23: how long a slow archiver or standby may hold up a former primary's restart, if the others can do without its vote. */
+#define HAND_OVER_S 60
 
 typedef struct StewardWorker
 {
@@ -62,7 +65,6 @@ typedef struct StewardWorker
 	uint64 stuck_ms;       /* see help_past_fork() */
 	uint64 stopping_ms;    /* since when the server has been shutting down, or 0 */
 	const char *explained; /* the last obstacle that was logged */
-	bool needs_new_checkpointer;
 
 	pid_t clone_job; /* positive while one is running */
 	enum job_state clone;
@@ -133,8 +135,6 @@ static void describe_standby(StewardWorker *worker)
 	if (!position_equals(facts->position, worker->position))
 		facts->received_ms = facts->now_ms;
 	worker->position = facts->position;
-	if (is_parked && !recovery_point_resume())
-		worker->needs_new_checkpointer = true;
 	if (is_parked && worker->steward.state != STEWARD_PROMOTING && worker->steward.state != STEWARD_CLONING)
 		take_stock(worker);
 	/* The operator's order takes effect now, and not at the next election, which may need this node's vote. */
@@ -182,6 +182,7 @@ static void describe_primary(StewardWorker *worker)
 	facts->applied_slot = worker->flushed_slot;
 	facts->archived_lsn = pg_atomic_read_u64(&physical_board->archived_lsn);
 	facts->has_commits = primary_has_writers();
+	facts->has_sessions = worker->steward.state == STEWARD_DEPOSED && switchover_has_sessions();
 	facts->drain = worker->drain;
 	facts->relief = switchover_find_relief(facts);
 }
@@ -273,6 +274,22 @@ static void promote(const struct steward *steward, const struct control *control
 	timelines_promote();
 }
 
+/* U6: PostgreSQL chooses the timeline, and where it begins.  Commits on any other than the election's could be lost. */
+static void finish_promotion(const struct steward *steward)
+{
+	TimeLineID timeline = GetWALInsertionTimeLine();
+
+	if (timeline != steward->term ||
+		tliSwitchPoint(steward->stock.replayed.timeline, readTimeLineHistory(timeline), NULL) !=
+			steward->stock.replayed.lsn)
+		ereport(FATAL, (errcode(ERRCODE_INTERNAL_ERROR),
+						errmsg("the promotion for term " UINT64_FORMAT " has not followed the election",
+							   steward->term),
+						errdetail("Timeline %u should be the term's, and should begin at %X/%X.", timeline,
+								  LSN_FORMAT_ARGS(steward->stock.replayed.lsn))));
+	member_guard_create_signal();
+}
+
 /* Sessions that are connected directly see the flag when they wake up, and end instead of moving (U23). */
 static void end_term(const StewardWorker *worker)
 {
@@ -288,7 +305,7 @@ static void end_term(const StewardWorker *worker)
 	drain_end();
 }
 
-/* U14: only an immediate shutdown ends the waiting commits of a former primary without making them visible. */
+/* U14: the waiting commits of a primary that was deposed would hold up any shutdown but an immediate one. */
 static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 {
 	const struct control *control = worker->facts.control;
@@ -316,6 +333,14 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 			node_file->is_disowned = true;
 			node_file_sync();
 			restart(SIGQUIT, "because it was promoted without an election");
+		case ACTION_HAND_OVER:
+			ereport(LOG, (errmsg("paxoskv is restarting the server as a standby")));
+			senders_end_consumers();
+			postmaster_restart_cleanly(
+				steward_is_dispensable(control, worker->facts.live, worker->facts.node_id)
+					? HAND_OVER_S
+					: worker->facts.timeout_ms / 1000 + 1);
+			break;
 		default:
 			/* A server that is being stopped anyway gets its chance to do that cleanly. */
 			if (worker->stopping_ms == 0)
@@ -323,16 +348,22 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 	}
 }
 
+static void enter_term(uint64 term, bool promotes)
+{
+	member_guard_install();
+	if (node_file->term == term && !promotes)
+		return;
+	node_file->term = term;
+	node_file->is_promoting = promotes;
+	node_file_sync();
+}
+
 static void act(StewardWorker *worker, enum steward_action action)
 {
 	const struct steward_facts *facts = &worker->facts;
 
-	if ((action == ACTION_FOLLOW || action == ACTION_PROMOTE || action == ACTION_CLONE) &&
-		node_file->term != worker->steward.term)
-	{
-		node_file->term = worker->steward.term;
-		node_file_sync();
-	}
+	if (action == ACTION_FOLLOW || action == ACTION_PROMOTE || action == ACTION_CLONE)
+		enter_term(worker->steward.term, action == ACTION_PROMOTE);
 	switch (action)
 	{
 		case ACTION_NONE:
@@ -341,9 +372,6 @@ static void act(StewardWorker *worker, enum steward_action action)
 			receiver_fence();
 			break;
 		case ACTION_FOLLOW:
-			/* An earlier restart would delay the election, whose winner needs none. */
-			if (worker->needs_new_checkpointer)
-				restart(SIGINT, "to replace the checkpointer that ran during its crash recovery");
 			worker->stuck_ms = 0;
 			receiver_follow(worker->steward.term, worker->steward.stock.needed);
 			break;
@@ -357,6 +385,8 @@ static void act(StewardWorker *worker, enum steward_action action)
 			promote(&worker->steward, facts->control);
 			break;
 		case ACTION_RECOUNT:
+			if (node_file->is_promoting)
+				finish_promotion(&worker->steward);
 			senders_close();
 			drain_end();
 			break;
@@ -376,6 +406,8 @@ static void act(StewardWorker *worker, enum steward_action action)
 			break;
 		case ACTION_ISOLATE:
 			senders_isolate(facts->control->transfer.successor);
+			/* A rollback flushes no WAL, and the successor must not repeat its sequence values. */
+			worker_flush_wal();
 			break;
 		case ACTION_END_TERM:
 			end_term(worker);
@@ -398,19 +430,16 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 					 .alive = control->renewal_slot,
 					 .timeout_ms = control->renewal.timeout_ms};
 
-	if (primary < 0 || !(has_joined || (worker->steward.state == STEWARD_DEPOSED && control->is_established)))
+	if (primary < 0 || !has_joined)
 		return;
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, Max(worker->steward.renewal_ms, heard_ms));
-	if (has_joined && worker->facts.is_in_recovery)
+	if (worker->facts.is_in_recovery)
 		pg_atomic_write_u32(&physical_board->may_read, 1);
-	else if (has_joined && pg_atomic_read_u64(&primary_board->active_term) == 0)
+	else if (pg_atomic_read_u64(&primary_board->active_term) == 0)
 		(void) term_activate(control->term);
 	strlcpy(view.address, control->nodes[primary].report.address, sizeof(view.address));
-	if (primary_read_view().alive == view.alive)
-		return;
-	if (!has_joined)
-		tickets_note_gap();
-	primary_publish_view(&view);
+	if (primary_read_view().alive != view.alive)
+		primary_publish_view(&view);
 }
 
 /* Returns why a fenced node cannot go on without a person or another node, or NULL. */
@@ -465,7 +494,8 @@ static bool may_exit(StewardWorker *worker)
 		if (!ShutdownRequestPending && term_is_ours())
 			(void) kill(PostmasterPid, SIGINT);
 	}
-	if (primary_has_writers() && now_ms > worker->stopping_ms + STOP_MS)
+	if (primary_has_writers() && now_ms > worker->stopping_ms + STOP_MS &&
+		(archiving_finish() || now_ms > worker->stopping_ms + STOP_MS + LAST_SEGMENT_MS))
 		(void) kill(PostmasterPid, SIGQUIT);
 	if (!ShutdownRequestPending || term_is_ours() || primary_has_writers())
 		return false;
@@ -491,17 +521,6 @@ static void help_past_fork(StewardWorker *worker)
 		restart(SIGINT, "because its replay waits for the rest of a record that has been overwritten");
 }
 
-/*
- * Whether the WAL is to be sealed, because a transfer has ended this node's lease.  The seal ends at a shutdown, which has to write a
- * checkpoint, and after a timeout, because a transfer cannot finish without a quorum.
- */
-static bool has_released_term(const StewardWorker *worker)
-{
-	return worker->steward.transfer_slot != 0 && worker->steward.state != STEWARD_DRAINING &&
-		   worker->stopping_ms == 0 &&
-		   worker->facts.now_ms < worker->steward.entered_ms + 2 * (uint64) worker->facts.timeout_ms;
-}
-
 /* Returns whether the state has changed. */
 static bool take_step(StewardWorker *worker, const struct control *control, bool may_submit)
 {
@@ -520,7 +539,6 @@ static bool take_step(StewardWorker *worker, const struct control *control, bool
 	heard_ms = lease->heard_ms;
 	primary_unlock_lease();
 	act(worker, action);
-	switchover_seal_wal(has_released_term(worker));
 	pg_atomic_write_u32(&physical_board->is_cloning, worker->steward.state == STEWARD_CLONING);
 	if (has_command)
 		(void) physical_post(MAILBOX_STEWARD, &command);

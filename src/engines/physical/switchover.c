@@ -6,11 +6,18 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "postmaster/bgwriter.h"
+#include "replication/walsender.h"
+#include "storage/pmsignal.h"
 #include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
 #include "utils/snapmgr.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "engines/physical/board.h"
 #include "engines/physical/switchover.h"
+#include "engines/physical/tunnel.h"
 #include "libs/command/preference.h"
 #include "serving/term/drain.h"
 #include "serving/term/succession.h"
@@ -25,7 +32,8 @@
 /* In units of paxoskv.commit_timeout: how long a transfer waits for open transactions, and for its successor. */
 #define TRANSFER_TIMEOUTS 3
 #define POLL_MS 5
-#define SEAL_ATTEMPTS 10
+/* The shutdown checkpoint has to write the pages that were changed since the last checkpoint began, at most this long ago. */
+#define RECENT_CHECKPOINT_MS 1000
 
 /* ---------------------------------------------------------------- successors */
 
@@ -105,11 +113,38 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 static uint64 requested_ms;
 static uint64 held_ms; /* since when sessions are being held, or 0 */
 
+static struct
+{
+	uint64 requested_ms;
+	XLogRecPtr lsn; /* at that time */
+} checkpoint;
+
+static void request_checkpoint(uint64 now_ms)
+{
+	checkpoint.requested_ms = now_ms;
+	checkpoint.lsn = GetFlushRecPtr(NULL);
+	RequestCheckpoint(CHECKPOINT_FORCE | CHECKPOINT_IMMEDIATE);
+}
+
+/* U23: the shutdown checkpoint falls into the pause.  Each checkpoint before it leaves less for the next, unless the disk is too slow. */
+static bool is_checkpoint_recent(const struct steward_facts *facts)
+{
+	if (facts->now_ms > requested_ms + (uint64) paxoskv_commit_timeout)
+		return true;
+	if (facts->keep_lsn < checkpoint.lsn)
+		return false;
+	if (facts->now_ms <= checkpoint.requested_ms + RECENT_CHECKPOINT_MS)
+		return true;
+	request_checkpoint(facts->now_ms);
+	return false;
+}
+
 /* Sessions do not log in at the successor in advance, because that is still a standby. */
 void switchover_begin_drain(const struct steward_facts *facts)
 {
 	requested_ms = facts->now_ms;
 	held_ms = 0;
+	request_checkpoint(facts->now_ms);
 	drain_begin_preparing(facts->control->transfer.successor);
 }
 
@@ -121,7 +156,8 @@ enum job_state switchover_drain(const struct steward_facts *facts)
 	if (held_ms != 0 && drain_back_off(limit_ms))
 		held_ms = 0;
 	else if (held_ms == 0 && drain_await_transactions(
-								 find_obstacle(control, facts->live, control->transfer.successor) == NULL))
+								 find_obstacle(control, facts->live, control->transfer.successor) == NULL &&
+								 is_checkpoint_recent(facts)))
 		held_ms = facts->now_ms;
 	pg_atomic_write_u32(&physical_board->blocker, drain_blocker());
 	if (held_ms != 0 && !drain_has_work(limit_ms))
@@ -135,26 +171,58 @@ enum job_state switchover_drain(const struct steward_facts *facts)
 			   : JOB_PENDING;
 }
 
-/*
- * U23: apply, autovacuum and ending sessions write WAL without a lease.  If any of it reached the disk, this node would have to rewind, and
- * would defeat its successor in an election that needs its vote.  So the steward holds the lock for writing WAL until the server restarts.
- *
- * The flush comes first, because a rollback makes none, and the successor must not repeat its sequence values.  It writes whole pages, and
- * so can include later records.  That is harmless, but spoils the seal, so it is repeated unless nothing was inserted meanwhile.
- */
-void switchover_seal_wal(bool is_sealed)
+/* A session that is held sends its state to its relay when it wakes up, which a termination would prevent. */
+bool switchover_has_sessions(void)
 {
-	if (is_sealed == LWLockHeldByMe(WALWriteLock))
-		return;
-	for (int attempt = 1; is_sealed; attempt++)
+	for (int i = 0; i < MaxBackends; i++)
+		if (pg_atomic_read_u32(&primary_board->backends[i].pid) != 0 &&
+			pg_atomic_read_u32(&primary_board->backends[i].phase) == SESSION_HELD)
+			return true;
+	return false;
+}
+
+/* ---------------------------------------------------------------- a caller on the former primary */
+
+/* This runs in a signal handler. */
+static void end_if_idle(void)
+{
+	if (MyProc->wait_event_info == WAIT_EVENT_CLIENT_READ || whereToSendOutput == DestNone)
+		ProcDiePending = InterruptPending = true;
+}
+
+/*
+ * The successor cannot take over before the shutdown checkpoint, which waits for all sessions to end, but not for WAL senders.  So the caller
+ * passes for one of those until it has its result.  Like a logical sender, it only reads meanwhile.
+ */
+static void outlast_shutdown(void)
+{
+	pqsignal(SIGTERM, SIG_IGN);
+	ProcDiePending = false;
+	ExitOnAnyError = true;
+	am_walsender = true;
+	MarkPostmasterChildWalSender();
+	am_walsender = false;
+	SendPostmasterSignal(PMSIGNAL_ADVANCE_STATE_MACHINE);
+	enable_timeout_every(RegisterTimeout(USER_TIMEOUT, end_if_idle), GetCurrentTimestamp(), 10 * POLL_MS);
+}
+
+/*
+ * This node's consensus worker is gone, so the caller asks the successor itself.  That admits the login only as the primary of the term, and
+ * runs a COPY only once it serves.
+ */
+static bool ask_successor(struct control *control, uint32 node_id)
+{
+	uint64 deadline = request_deadline();
+	List *none;
+
+	while (!tunnel_query_member(control, node_id, "COPY (SELECT WHERE false) TO STDOUT", &none))
 	{
-		worker_flush_wal();
-		LWLockAcquire(WALWriteLock, LW_EXCLUSIVE);
-		if (worker_wal_end() <= GetFlushRecPtr(NULL) || attempt == SEAL_ATTEMPTS)
-			return;
-		LWLockRelease(WALWriteLock);
+		if (request_time_left(deadline) == 0)
+			return false;
+		term_sleep(20 * POLL_MS);
 	}
-	LWLockRelease(WALWriteLock);
+	control->primary_id = node_id;
+	return true;
 }
 
 /* ---------------------------------------------------------------- paxos_transfer_primary() */
@@ -226,7 +294,8 @@ static bool await_resignation(struct control **control, uint32 node_id)
 
 	if (!submit(control, term, node_id))
 		return false;
-	while ((*control)->term == term && (*control)->transfer.successor == node_id && !QueryCancelPending)
+	while ((*control)->term == term && (*control)->transfer.successor == node_id && !QueryCancelPending &&
+		   !ProcDiePending)
 		if (!look_again(control, deadline))
 			break;
 	if ((*control)->term == term && (*control)->transfer.successor == node_id && !submit(control, term, 0))
@@ -287,14 +356,21 @@ uint64 switchover_request(uint32 node_id)
 	struct control *control = check_transfer(node_id);
 	uint64 former_term = control->term;
 	bool is_known;
+	bool outlasts;
 
 	term_unbind_session();
 	release_snapshot();
 	error_context_stack = &unknown_outcome;
-	HOLD_CANCEL_INTERRUPTS();
+	HOLD_INTERRUPTS();
 	is_known = await_resignation(&control, node_id);
-	RESUME_CANCEL_INTERRUPTS();
-	if (!is_known || (control->term != former_term && !await_successor(&control)))
+	/* If the election needs this node's vote, the session has to end first. */
+	if ((outlasts = !RecoveryInProgress() && control->term != former_term &&
+					control->transfer.successor == node_id && MyProcPort != NULL &&
+					steward_is_dispensable(control, physical_live_places(control), (uint32) paxoskv_node_id)))
+		outlast_shutdown();
+	RESUME_INTERRUPTS();
+	if (!is_known || (control->term != former_term &&
+					  !(outlasts ? ask_successor(control, node_id) : await_successor(&control))))
 		ereport(ERROR, (errmsg("timed out waiting for node %u to become the primary", node_id)));
 	error_context_stack = unknown_outcome.previous;
 	if (control->primary_id == node_id)

@@ -13,8 +13,8 @@ extern struct control_transfer switchover_find_relief(const struct steward_facts
 /* See ACTION_BEGIN_DRAIN and ACTION_DRAIN. */
 extern void switchover_begin_drain(const struct steward_facts *facts);
 extern enum job_state switchover_drain(const struct steward_facts *facts);
-/* Flushes the WAL and lets no process write more of it, or ends that. */
-extern void switchover_seal_wal(bool is_sealed);
+/* See steward_facts.has_sessions. */
+extern bool switchover_has_sessions(void);
 
 /* See Replicator.transfer. */
 extern uint64 switchover_request(uint32 node_id);

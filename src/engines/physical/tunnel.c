@@ -139,25 +139,41 @@ static bool log_in(const struct control *control, Link *link, bool is_replicatio
 {
 	*link = (Link){.await = await};
 	source = NULL;
-	return senders_dial(link, control, NULL, is_replication) || report_failure(control, link);
+	return senders_dial(link, control, NULL, is_replication);
+}
+
+static bool run_query(const struct control *control, Link *link, const char *sql, List **values)
+{
+	bool is_good;
+
+	*values = NIL;
+	if (!log_in(control, link, false))
+		return false;
+	is_good = senders_read_reply(link, NULL) == REPLY_READY_FOR_QUERY;
+	source = sql[0] != '\0' ? control : NULL;
+	is_good = is_good && link_send(link, 'Q', sql, (int) strlen(sql) + 1) &&
+			  senders_read_reply(link, &(Reply){.values = values}) == REPLY_READY_FOR_QUERY;
+	if (is_good)
+		(void) link_send(link, 'X', "", 0);
+	link_close(link);
+	return is_good;
 }
 
 bool tunnel_query(const struct control *control, const char *sql, List **values)
 {
 	Link link;
-	bool is_good;
 
-	*values = NIL;
-	if (!log_in(control, &link, false))
-		return false;
-	is_good = senders_read_reply(&link, NULL) == REPLY_READY_FOR_QUERY;
-	source = sql[0] != '\0' ? control : NULL;
-	is_good = is_good && link_send(&link, 'Q', sql, (int) strlen(sql) + 1) &&
-			  senders_read_reply(&link, &(Reply){.values = values}) == REPLY_READY_FOR_QUERY;
-	if (is_good)
-		(void) link_send(&link, 'X', "", 0);
-	link_close(&link);
-	return is_good || report_failure(control, &link);
+	return run_query(control, &link, sql, values) || report_failure(control, &link);
+}
+
+bool tunnel_query_member(const struct control *control, uint32 node_id, const char *sql, List **values)
+{
+	struct control *redirected = palloc(sizeof(*redirected));
+	Link link;
+
+	*redirected = *control;
+	redirected->primary_id = node_id;
+	return run_query(redirected, &link, sql, values);
 }
 
 /* ---------------------------------------------------------------- the program's connections */
@@ -188,7 +204,7 @@ pg_noreturn static void serve(const struct control *control, int client)
 	static char bytes[BUFFER_BYTES];
 	Link link;
 
-	if (!log_in(control, &link, read_startup_packet(client)))
+	if (!log_in(control, &link, read_startup_packet(client)) && !report_failure(control, &link))
 		_exit(1);
 	source = control;
 	for (;;)

@@ -24,8 +24,11 @@ extern pid_t tunnel_start_job(bool (*job)(const struct control *control), const 
 
 /* The rest is for jobs.  This runs the program that the first word names, in the server's directory of programs. */
 extern bool tunnel_run(const struct control *control, List *words);
-/* Runs SQL on the primary, and returns the first column of its rows. */
+/* Runs SQL on the primary, and returns the columns of all its rows. */
 extern bool tunnel_query(const struct control *control, const char *sql, List **values);
+/* Likewise in any process, and without logging a failure.  A node admits the term's members as its primary, and its primary as a standby. */
+extern bool tunnel_query_member(const struct control *control, uint32 node_id, const char *sql,
+								List **values);
 
 /* Returns an array for execv(). */
 extern char **tunnel_make_arguments(const List *words);

@@ -21,6 +21,7 @@
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
 #include "engines/physical/decoding.h"
+#include "engines/physical/member_guard.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/rejoin.h"
@@ -141,6 +142,7 @@ static long take_turn(void *state, bool has_new_settings)
 		(!is_full || MyReplicationSlot != NULL || SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
 		retain_wal(keeper);
 	archiving_follow();
+	member_guard_repair_signal();
 	condition_measure();
 	if (postmaster_has_stale_settings())
 	{

@@ -56,8 +56,6 @@ typedef struct EngineHooks
 	void (*fmgr)(FmgrHookEventType event, FmgrInfo *function);
 	/* May change an error before the client or the log gets it. */
 	void (*correct_error)(ErrorData *error);
-	/* Any process is about to write a message to the server log. */
-	void (*before_log)(void);
 
 	/* The first phase of a commit or prepare: raises an error if the transaction must not end that way. */
 	void (*refuse)(XactEvent event);

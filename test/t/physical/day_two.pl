@@ -43,7 +43,10 @@ on(1, "CREATE ROLE app LOGIN PASSWORD 'apple'; CREATE ROLE banned LOGIN PASSWORD
 application('CREATE TABLE fruit AS SELECT 0 AS n', 1);
 
 subtest 'adopting a server' => sub {
+	application('CREATE UNLOGGED TABLE carts AS SELECT 1 AS n; CREATE UNLOGGED TABLE empty (n int)', 1);
+	like($cluster->set_up(1, 'init', '--physical', '--dry-run'), qr/will empty the unlogged .* of database "?shop"?: public.carts\n/, 'init lists the rows that it would lose');
 	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 .*paxosctl join/s, 'init needs no choice of a database');
+	application('DROP TABLE carts, empty', 1);
 	is(application('INSERT INTO fruit VALUES (1) RETURNING n', 1), 1, 'the application goes on');
 	on(2, 'CREATE DATABASE precious');
 	my $before = $cluster->footprint(2);

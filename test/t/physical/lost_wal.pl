@@ -1,4 +1,4 @@
-# A node that has lost WAL, or has WAL that no election has authorized, does not help to elect a primary that lacks commits (U6, U17).
+# A node that has lost WAL does not help to elect a primary that lacks commits (U17).
 
 use strict;
 use warnings;
@@ -84,29 +84,9 @@ lose_commit(
 	$cluster->is_everywhere('SELECT count(*) FROM t', $total, '... and goes on with the original');
 }
 
-# ---------------------------------------------------------------- a promotion by hand
-
-my $primary = $cluster->settle;
-my ($rogue) = $cluster->standbys;
-my $node = $cluster->node($rogue);
-$cluster->stop($rogue);
-$node->append_conf('postgresql.auto.conf', "shared_preload_libraries = ''\nmax_wal_senders = 10\nwal_level = replica");
-$node->start;
-$node->promote;
-$node->safe_psql('postgres', 'DELETE FROM t; ALTER SYSTEM RESET ALL');
-$node->stop;
-insert($primary);
-$cluster->start($rogue);
-ok($cluster->wait_for_log($rogue, qr/has data that is not the cluster's/), 'a node that was promoted without the extension keeps its data');
-$cluster->kill($primary);
-$cluster->start($primary);
-isnt($cluster->primary, $rogue, '... but does not win an election');
-$cluster->permit_replacing($rogue);
-$cluster->is_everywhere('SELECT count(*) FROM t', $total, '... and rejoins when the operator says so');
-
 # ---------------------------------------------------------------- what must not delay an election (U4)
 
-$primary = $cluster->settle;
+my $primary = $cluster->settle;
 my @standbys = $cluster->standbys;
 my $reader = $cluster->client($standbys[0]);
 $cluster->configure($standbys[0], "max_standby_streaming_delay = -1\nmax_standby_archive_delay = -1\n");

@@ -1,4 +1,4 @@
-# A former primary starts with a crash recovery.  Afterwards its minimum recovery point must still cover every page that it writes, because
+# A primary that has crashed has no minimum recovery point.  As a standby, its minimum recovery point must cover every page that it writes, because
 # a base backup of a standby includes WAL only up to that point.
 
 use strict;
@@ -28,24 +28,27 @@ sub checkpoint_across_segments
 # Replaces a primary that has more than max_wal_size to replay, and returns its ID and its log.
 sub demote
 {
-	my ($successor, %options) = @_;
+	my (%options) = @_;
 	$cluster->wait_for('a long checkpoint', \&checkpoint_across_segments);
 	my $id = $cluster->change('INSERT INTO t SELECT generate_series(1, 50000); SELECT pg_switch_wal();' x 5);
 	my $node = $cluster->node($id);
 	my $offset = -s $node->logfile;
-	my ($postmaster) = slurp_file($node->data_dir . '/postmaster.pid') =~ /(\d+)/;
-	my $operator = $cluster->client($successor);
 	$node->append_conf('postgresql.conf', "max_wal_size = '32MB'");
-	$operator->send("SELECT paxos_transfer_primary($successor)");
+	# A rewind would replace pg_control.
+	$cluster->suspend_worker($id, 'apply worker');
+	$cluster->change('INSERT INTO t VALUES (0)');
+	$cluster->kill($id);
+	$cluster->primary(not => $id);
+	$node->launch;
 	# The pauses of wait_for() can be longer than the recovery.
 	for (1 .. 100 * $PostgreSQL::Test::Utils::timeout_default)
 	{
 		last if $node->log_contains(qr/consistent recovery state reached/, $offset);
-		kill 'HUP', $postmaster if $options{reloading};
+		kill 'HUP', ($cluster->pids($id))[0] // () if $options{reloading} && $node->log_contains(qr/entering standby mode/, $offset);
 		sleep 0.01;
 	}
-	$operator->await;
-	$cluster->settle == $successor or die "node $successor has not become the primary";
+	$cluster->disarm($id);
+	$cluster->settle;
 	return ($id, slurp_file($node->logfile, $offset));
 }
 
@@ -61,20 +64,16 @@ sub backup_is_whole
 		"t\nt", "a backup of a former primary ends after the changes in its pages, $what");
 }
 
-my ($former, $log) = demote(2);
+my ($former, $log) = demote();
 backup_is_whole($former, 'after a long recovery');
-unlike($log, qr/restarting the server to replace/, '... which has needed no second restart');
-my ($recovered) = $log =~ /^(\S+ \S+ \S+) .*consistent recovery state reached/m;
-$cluster->comes_to_show($former, "SELECT backend_start > '$recovered' FROM pg_stat_activity WHERE backend_type = 'background writer'",
-	't', 'the background writer has been replaced since then');
+unlike($log, qr/automatic recovery in progress/, '... which has been that of a standby from the start');
 
 $cluster->change('CHECKPOINT');
 my $offset = -s $cluster->node($former)->logfile;
 $cluster->change('INSERT INTO t VALUES (0); SELECT pg_switch_wal(); CHECKPOINT;' x 3);
-ok($cluster->node($former)->wait_for_log(qr/restartpoint starting: wal/, $offset), 'max_wal_size causes restartpoints again');
+ok($cluster->node($former)->wait_for_log(qr/restartpoint starting: wal/, $offset), 'max_wal_size causes restartpoints');
 
-# A reload makes the recovery request a restartpoint after all, as checkpoint_timeout would.
-($former) = demote(3, reloading => 1);
-backup_is_whole($former, 'also if the checkpointer has run during the recovery');
+($former) = demote(reloading => 1);
+backup_is_whole($former, 'also if the configuration is reloaded during the recovery');
 
 done_testing();

@@ -132,6 +132,37 @@ static void warn_about_superusers(struct setup *setup)
 				 roles);
 }
 
+/* A node always starts as a standby, and PostgreSQL empties unlogged tables in any recovery. */
+static void warn_about_unlogged_tables(struct setup *setup)
+{
+	static const char find_tables[] =
+		"SELECT string_agg(oid::regclass::text, ', ' ORDER BY oid) FROM pg_class"
+		" WHERE relpersistence = 'u' AND relkind IN ('r', 'S') AND pg_relation_size(oid) > 0";
+	const char *current = sql_value(&setup->local, "SELECT current_database()");
+	const PGresult *databases =
+		sql_rows(&setup->local,
+				 "SELECT datname, datallowconn AND datconnlimit <> -2 AND pg_encoding_to_char(encoding) <> "
+				 "'MULE_INTERNAL' FROM pg_database WHERE datname <> 'template0' ORDER BY 1");
+
+	for (int i = 0; i < PQntuples(databases); i++)
+	{
+		const char *name = PQgetvalue(databases, i, 0);
+		const char *tables = "any that it has, which paxosctl cannot list";
+
+		if (PQgetvalue(databases, i, 1)[0] == 't')
+		{
+			local_use_database(setup, name);
+			tables = sql_value(&setup->local, find_tables);
+		}
+		if (tables[0] != '\0')
+			complain("WARNING:  the restart will empty the unlogged tables and sequences of database %s: %s\n"
+					 "HINT:  So does every change of the primary. To keep their contents, first use ALTER "
+					 "TABLE ... SET LOGGED.",
+					 quote_name(name), tables);
+	}
+	local_use_database(setup, current);
+}
+
 static void check_mode(struct setup *setup, bool has_extension)
 {
 	if (has_extension && is_physical(setup) && !local_runs_physical_mode(setup))
@@ -259,6 +290,8 @@ static enum exit_status init(struct setup *setup)
 		warn_about_old_credentials(setup);
 	if (node.is_physical)
 		warn_about_superusers(setup);
+	if (node.is_physical && !local_is_standby(setup))
+		warn_about_unlogged_tables(setup);
 	network_check_own(setup, node.address);
 	plan_database(setup, database);
 	if (setup->arguments->option[OPTION_FORCE] != NULL)

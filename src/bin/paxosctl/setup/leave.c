@@ -170,6 +170,25 @@ static void remove_self(struct setup *setup, const struct departure *departure)
 
 /* ---------------------------------------------------------------- the server */
 
+/* U32: every member has standby.signal.  A server that is closed keeps it, as does a standby that is promoted afterwards. */
+static void plan_lifting_guard(struct setup *setup, const struct departure *departure)
+{
+	const char *path = local_path(setup, AUTOMATIC_FILE);
+	const char *line = strstr(plan_text(setup, path), MEMBER_INCLUDE);
+
+	if (line != NULL)
+	{
+		plan_show_line(setup, path, '-', keep_format("%.*s", (int) strlen(MEMBER_INCLUDE) - 1, line));
+		plan_splice(setup, path, line, line + strlen(MEMBER_INCLUDE), "");
+	}
+	if (local_has_file(setup, MEMBER_FILE))
+		plan_removal(setup, local_path(setup, MEMBER_FILE));
+	if (departure->is_physical && !departure->keeps)
+		plan_signal(setup, "standby.signal");
+	else if (departure->is_physical && (departure->tells_cluster || !local_is_standby(setup)))
+		plan_removal(setup, local_path(setup, "standby.signal"));
+}
+
 static void plan_server(struct setup *setup, const struct departure *departure)
 {
 	const char *host = PQhost(setup->local.server);
@@ -180,9 +199,7 @@ static void plan_server(struct setup *setup, const struct departure *departure)
 	rules_plan_leaving(setup);
 	settings_plan_no_archiving(setup);
 	settings_plan_leaving(setup, departure->is_physical);
-	/* A primary that could not hand over would start as a primary again. */
-	if (departure->is_physical && !departure->keeps)
-		plan_signal(setup, "standby.signal");
+	plan_lifting_guard(setup, departure);
 	if (departure->keeps || departure->is_physical)
 		settings_plan_closed(setup, !departure->keeps);
 	if (strstr(sql_setting(&setup->local, "shared_preload_libraries"), "paxoskv") != NULL)

@@ -256,8 +256,9 @@ static void claim(struct control *control, int place, const struct control_comma
 	control->transfer = (struct control_transfer){0};
 }
 
-static void depose(struct control *control, uint32_t node_id, uint64_t slot)
+static void depose(struct control *control, uint32_t node_id, const struct control_command *command)
 {
+	uint64_t slot = command->slot;
 	bool is_transfer = node_id == control->primary_id && slot != 0;
 
 	if (control->primary_id == 0)
@@ -269,6 +270,7 @@ static void depose(struct control *control, uint32_t node_id, uint64_t slot)
 		return;
 	control->term++;
 	control->former_id = control->primary_id;
+	control->former_shuts_down = (command->report.flags & REPORT_SHUTS_DOWN) != 0;
 	control->primary_id = 0;
 	control->is_established = false;
 }
@@ -324,7 +326,7 @@ void control_apply(struct control *control, struct control_origin origin,
 	else if (command->kind == CONTROL_CLAIM)
 		claim(control, place, command);
 	else if (command->kind == CONTROL_DEPOSE)
-		depose(control, origin.node_id, command->slot);
+		depose(control, origin.node_id, command);
 	else if (command->kind == CONTROL_ANNOUNCE)
 		announce(control, origin.node_id, command);
 	else if (command->kind == CONTROL_TRANSFER)

@@ -66,7 +66,8 @@ enum report_flag
 	REPORT_IS_READY = 1 << 3,       /* it streams from this term's primary, and its replay keeps up */
 	REPORT_IS_CUT_OFF = 1 << 4,     /* it could follow the primary, but gets no WAL */
 	REPORT_RENEWS = 1 << 5,
-	REPORT_IS_DAMAGED = 1 << 6 /* it cannot replay all the WAL that it is known to have had */
+	REPORT_IS_DAMAGED = 1 << 6, /* it cannot replay all the WAL that it is known to have had */
+	REPORT_SHUTS_DOWN = 1 << 7  /* U23: with the primary's own DEPOSE, a shutdown checkpoint will follow */
 };
 
 struct control_report
@@ -157,6 +158,7 @@ struct control
 	uint32_t primary_id; /* 0 if the term is vacant */
 	uint64_t primary_life;
 	uint32_t former_id;       /* the primary of the previous term */
+	bool former_shuts_down;   /* U23; it only delays votes, so it is not saved */
 	struct wal_position fork; /* where the term's timeline begins */
 	bool is_established;      /* U10 */
 	bool is_pinned;           /* an administrator has chosen the primary, so preferences do not apply */

@@ -120,6 +120,18 @@ static bool has_term_changed(const struct turn *t)
 	return t->control->term != t->steward->term;
 }
 
+/* U23: a primary that has resigned still sends its shutdown checkpoint.  Without that, it would diverge, and so would outside standbys. */
+static bool awaits_shutdown(const struct turn *t)
+{
+	return t->control->former_shuts_down && t->control->primary_id == 0 &&
+		   !has_lasted(t, t->steward->term_ms, t->facts->timeout_ms);
+}
+
+static bool should_leave_term(const struct turn *t)
+{
+	return has_term_changed(t) && !(t->facts->is_streaming && awaits_shutdown(t));
+}
+
 static bool has_other_primary(const struct turn *t)
 {
 	return t->place >= 0 && t->control->primary_id != 0 && t->control->primary_id != t->facts->node_id;
@@ -268,18 +280,14 @@ static bool is_drained(const struct turn *t)
 		   (t->facts->drain == JOB_FAILED && t->control->transfer.cause == CAUSE_LEAVING);
 }
 
-/* After a transfer, its caller is still waiting here for the new term, unless that cannot begin without this node. */
-static bool may_restart(const struct turn *t)
+static bool is_unplanned(const struct turn *t)
 {
-	const struct steward *steward = t->steward;
-	struct voter_set voters = t->control->next_voters;
+	return t->steward->transfer_slot == 0;
+}
 
-	if (steward->transfer_slot == 0 || t->place < 0 ||
-		!voters_have_majority(voters, t->facts->live & ~(1u << t->place)))
-		return true;
-	if (t->control->is_established)
-		return has_lasted(t, steward->established_ms, LINGER_MS);
-	return has_lasted(t, steward->entered_ms, t->facts->timeout_ms);
+static bool have_sessions_left(const struct turn *t)
+{
+	return !t->facts->has_sessions || has_lasted(t, t->steward->entered_ms, LINGER_MS);
 }
 
 /* ---------------------------------------------------------------- the transitions */
@@ -305,7 +313,7 @@ static const struct transition
 	{IN(FENCED), should_clone, STEWARD_CLONING, ACTION_CLONE},
 	{IN(FENCED), should_rewind, STEWARD_RESTARTING, ACTION_REWIND},
 	{IN(FENCED), should_follow, STEWARD_FOLLOWING, ACTION_FOLLOW},
-	{IN(FOLLOWING), has_term_changed, STEWARD_FENCING, ACTION_FENCE},
+	{IN(FOLLOWING), should_leave_term, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FOLLOWING), is_parked, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FOLLOWING), should_reconnect, STEWARD_FENCING, ACTION_FENCE},
 	{IN(CLONING), is_clone_done, STEWARD_RESTARTING, ACTION_INSTALL},
@@ -323,7 +331,8 @@ static const struct transition
 	{IN(DRAINING), is_drained, STEWARD_RELEASING, ACTION_ISOLATE},
 	{IN(DRAINING), always, STEWARD_DRAINING, ACTION_DRAIN},
 	{IN(RELEASING), is_transfer_withdrawn, STEWARD_RECOUNTING, ACTION_RECOUNT},
-	{IN(DEPOSED), may_restart, STEWARD_RESTARTING, ACTION_RESTART},
+	{IN(DEPOSED), is_unplanned, STEWARD_RESTARTING, ACTION_RESTART},
+	{IN(DEPOSED), have_sessions_left, STEWARD_RESTARTING, ACTION_HAND_OVER},
 };
 
 static bool is_in(const struct steward *steward, uint32_t states)
@@ -386,8 +395,6 @@ static void watch_control(const struct turn *t, struct term_lease *lease)
 		steward->term_ms = now_ms;
 		steward->clone_due_ms = steward->clone_pause_ms = 0;
 	}
-	if (!control->is_established)
-		steward->established_ms = now_ms;
 	if (!t->facts->has_quorum)
 		steward->no_quorum_ms = now_ms;
 	/* M2: the primary may have extended its lease by pulses that this node, not yet a member, did not have to echo. */
@@ -486,6 +493,11 @@ enum steward_action steward_step(struct steward *steward, struct term_lease *lea
 	CONTROL_ASSERT(lease->term == 0 || (is_elected(&t) && lease->term == steward->term));
 	CONTROL_ASSERT(!is_in(steward, IN_OFFICE) || !facts->is_in_recovery);
 	return action;
+}
+
+bool steward_is_dispensable(const struct control *control, uint32_t live, uint32_t node_id)
+{
+	return voters_have_majority(control->next_voters, live & ~bit_of(control, node_id));
 }
 
 bool steward_has_joined_term(const struct steward *steward, const struct steward_facts *facts)
@@ -608,6 +620,15 @@ static bool awaits_rival(const struct turn *t)
 	return false;
 }
 
+/* With five voters, the others could win without it. */
+static bool is_successor_receiving(const struct turn *t)
+{
+	int place = control_place(t->control, t->control->transfer.successor);
+
+	return t->control->former_shuts_down && place >= 0 && (t->facts->live >> place & 1) != 0 &&
+		   t->control->nodes[place].voted_term != t->control->term;
+}
+
 static bool should_claim(const struct turn *t)
 {
 	uint32_t successor = t->control->transfer.successor;
@@ -618,7 +639,7 @@ static bool should_claim(const struct turn *t)
 		return false;
 	/* A successor that has only just started may not seem live from here, although it has caught up with the primary. */
 	if (successor != 0 && successor != t->facts->node_id)
-		delay_ms += SUCCESSOR_GRACE_MS;
+		delay_ms += SUCCESSOR_GRACE_MS + (is_successor_receiving(t) ? t->facts->timeout_ms : 0);
 	else if (awaits_rival(t))
 		delay_ms += VOTE_GRACE_MS;
 	return has_lasted(t, t->steward->term_ms, delay_ms);
@@ -717,6 +738,9 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 	memcpy(command->report.address, facts->address, strnlen(facts->address, PAXOS_ADDRESS_MAX));
 	describe(&t, command);
 	command->kind = choose(&t, lease, command);
+	if (command->kind == CONTROL_DEPOSE &&
+		(is_in(steward, IN(RELEASING)) || (is_in(steward, IN(RESIGNED)) && facts->is_stopping)))
+		command->report.flags |= REPORT_SHUTS_DOWN;
 	/* U19: a node that has neither won nor joined the term may have a checkpoint after the fork, and needs the WAL from an earlier one. */
 	if (command->kind == CONTROL_CLAIM || steward_has_joined_term(steward, facts))
 		command->report.keep_lsn = facts->keep_lsn;

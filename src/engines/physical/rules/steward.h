@@ -24,7 +24,7 @@ enum steward_state
 	STEWARD_RECOUNTING, /* it waits for its WAL senders to exit, so that it can count other voters */
 	STEWARD_SERVING,
 	STEWARD_DRAINING,  /* a transfer has been requested */
-	STEWARD_RELEASING, /* it has no lease, and waits for the successor to receive all its WAL */
+	STEWARD_RELEASING, /* it has no lease, and waits for the successor to catch up */
 	STEWARD_RESIGNED,
 	STEWARD_DEPOSED,
 	STEWARD_RESTARTING,
@@ -47,11 +47,12 @@ enum steward_action
 	ACTION_ISOLATE,  /* admit only the successor's sender, and terminate the others */
 	ACTION_END_TERM, /* run no more statements */
 	/* The others restart the server. */
-	ACTION_FORGET,  /* delete the timelines after that of the stock's "needed" */
-	ACTION_REWIND,  /* save the floor as the stock's "excused", and rewind */
-	ACTION_INSTALL, /* replace the data with the staged copy */
-	ACTION_DISOWN,  /* treat the data as foreign and replaceable from now on */
-	ACTION_RESTART  /* in immediate mode */
+	ACTION_FORGET,    /* delete the timelines after that of the stock's "needed" */
+	ACTION_REWIND,    /* save the floor as the stock's "excused", and rewind */
+	ACTION_INSTALL,   /* replace the data with the staged copy */
+	ACTION_DISOWN,    /* treat the data as foreign and replaceable from now on */
+	ACTION_HAND_OVER, /* in fast mode, which sends the standbys all WAL and lets the archiver finish */
+	ACTION_RESTART    /* in immediate mode */
 };
 
 /* What a standby holds while its receiver is parked, which proves that it has replayed all that it can. */
@@ -117,7 +118,8 @@ struct steward_facts
 	uint64_t successor_lsn; /* acknowledged by the successor */
 	uint64_t applied_slot;  /* the rows of this slot precede flushed_lsn */
 	uint64_t archived_lsn;
-	bool has_commits; /* some are waiting for the quorum */
+	bool has_commits;  /* some are waiting for the quorum */
+	bool has_sessions; /* some that can move to the next primary have not left yet */
 	enum job_state drain;
 	uint32_t wanted_voters;         /* places; 0 if no change is wanted */
 	struct control_transfer relief; /* the transfer that the declared membership calls for */
@@ -138,7 +140,6 @@ struct steward
 	uint64_t seen_renewal;
 	uint64_t renewal_ms;
 	uint64_t no_quorum_ms;
-	uint64_t established_ms;
 	struct wal_position primary_positions[2]; /* of the last renewal, and of the one before */
 
 	/* As a standby */
@@ -173,6 +174,8 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 bool steward_is_foreign(const struct wal_stock *stock, const struct control *control);
 /* U17: whether the node lacks WAL that it once had, and that no rewind has removed. */
 bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts);
+/* Whether the live voters other than this node are a majority. */
+bool steward_is_dispensable(const struct control *control, uint32_t live, uint32_t node_id);
 /* U10, U13, U22: whether this node knows the fate of all commits of earlier terms, so that it may show its data. */
 bool steward_has_joined_term(const struct steward *steward, const struct steward_facts *facts);
 

@@ -1,0 +1,19 @@
+/*
+ * local_wal.h - what a stopped server's own WAL says about its data files (U2, U33).
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_LOCAL_WAL_H
+#define PAXOSKV_ENGINES_PHYSICAL_LOCAL_WAL_H
+
+#include "postgres.h"
+
+#include "engines/physical/rules/control.h"
+
+/* Whenever shared memory is created: gives a former primary the minimum recovery point that a standby would have. */
+extern void local_wal_set_recovery_point(void);
+/*
+ * Returns whether pg_rewind might leave hint bits of a lost transaction behind.  The WAL ends at "end", and its last checkpoint is at
+ * "checkpoint".  "source_history" is the text of the primary's timeline history file.
+ */
+extern bool local_wal_may_leave_hints(uint64 checkpoint, struct wal_position end, const char *source_history);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_LOCAL_WAL_H */
