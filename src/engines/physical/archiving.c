@@ -29,8 +29,9 @@
  * the likeliest to be incomplete.
  */
 #define CLEARED_SEGMENTS_MAX 16
-/* No segment is smaller. */
-#define FETCH_BYTES (1024 * 1024)
+/* No segment is smaller than one query's share, and a row has to fit into a message between nodes. */
+#define QUERY_BYTES (1024 * 1024)
+#define ROW_BYTES (32 * 1024)
 #define FETCH_PAUSE_MS 1000
 #define FETCHED_FILE XLOGDIR "/pgsql_tmp_fetched"
 
@@ -134,26 +135,33 @@ static bool is_segment_start(const char *bytes, XLogSegNo segment)
 static enum job_state download(const struct control *control, uint32 node_id, XLogSegNo segment,
 							   const char *name, int file)
 {
-	char *bytes = palloc(FETCH_BYTES);
+	static const char query[] =
+		"SELECT encode(pg_read_binary_file('" XLOGDIR "/%s', start, %d, true), 'hex') "
+		"FROM generate_series(%d, %d, %d) AS start";
+	char *bytes = palloc(ROW_BYTES);
 
-	for (int offset = 0; offset < wal_segment_size; offset += FETCH_BYTES)
+	for (int offset = 0; offset < wal_segment_size;)
 	{
-		List *values;
+		List *rows;
+		ListCell *cell;
 
-		if (!tunnel_query_member(control, node_id,
-								 psprintf("SELECT encode(pg_read_binary_file('" XLOGDIR
-										  "/%s', %d, %d, true), 'hex')",
-										  name, offset, FETCH_BYTES),
-								 &values))
+		if (!tunnel_query_member(
+				control, node_id,
+				psprintf(query, name, ROW_BYTES, offset, offset + QUERY_BYTES - 1, ROW_BYTES), &rows) ||
+			rows == NIL)
 			return JOB_PENDING;
-		if (linitial(values) == NULL || strlen(linitial(values)) != 2 * FETCH_BYTES)
-			return JOB_FAILED;
-		(void) hex_decode(linitial(values), 2 * FETCH_BYTES, bytes);
-		list_free_deep(values);
-		if (offset == 0 && !is_segment_start(bytes, segment))
-			return JOB_FAILED;
-		if (pwrite(file, bytes, FETCH_BYTES, offset) != FETCH_BYTES)
-			return JOB_PENDING;
+		foreach (cell, rows)
+		{
+			if (lfirst(cell) == NULL || strlen(lfirst(cell)) != (size_t) 2 * ROW_BYTES)
+				return JOB_FAILED;
+			(void) hex_decode(lfirst(cell), (size_t) 2 * ROW_BYTES, bytes);
+			if (offset == 0 && !is_segment_start(bytes, segment))
+				return JOB_FAILED;
+			if (pwrite(file, bytes, ROW_BYTES, offset) != ROW_BYTES)
+				return JOB_PENDING;
+			offset += ROW_BYTES;
+		}
+		list_free_deep(rows);
 	}
 	return JOB_DONE;
 }

@@ -109,17 +109,18 @@ void local_wal_set_recovery_point(void)
 /* ---------------------------------------------------------------- hint bits */
 
 /* Returns where the last timeline that both histories have ends in either.  No timeline is begun twice (U6). */
-static XLogRecPtr find_fork(List *history, const char *source_history)
+static XLogRecPtr find_fork(List *history, List *source_history)
 {
 	XLogRecPtr fork = InvalidXLogRecPtr;
+	ListCell *cell;
 
-	for (const char *line = source_history; *line != '\0'; line += strspn(line, "\n"))
+	foreach (cell, source_history)
 	{
 		TimeLineID timeline;
 		uint32 high;
 		uint32 low;
 
-		if (sscanf(line, "%u %X/%X", &timeline, &high, &low) == 3 && tliInHistory(timeline, history))
+		if (sscanf(lfirst(cell), "%u %X/%X", &timeline, &high, &low) == 3 && tliInHistory(timeline, history))
 		{
 			XLogRecPtr own_end = tliSwitchPoint(timeline, history, NULL);
 
@@ -127,7 +128,6 @@ static XLogRecPtr find_fork(List *history, const char *source_history)
 			if (own_end != InvalidXLogRecPtr)
 				fork = Min(fork, own_end);
 		}
-		line += strcspn(line, "\n");
 	}
 	return fork;
 }
@@ -160,7 +160,7 @@ static TransactionId ended_transaction(XLogReaderState *reader)
  * it restore only the pages that were changed since the last checkpoint before the fork.  So wrong hints can remain, but only for a
  * transaction that began before that checkpoint and has ended beyond the fork.
  */
-bool local_wal_may_leave_hints(uint64 checkpoint, struct wal_position end, const char *source_history)
+bool local_wal_may_leave_hints(uint64 checkpoint, struct wal_position end, List *source_history)
 {
 	List *history = readTimeLineHistory(end.timeline);
 	XLogRecPtr fork = find_fork(history, source_history);

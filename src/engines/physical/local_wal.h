@@ -6,14 +6,16 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "engines/physical/rules/control.h"
 
 /* Whenever shared memory is created: gives a former primary the minimum recovery point that a standby would have. */
 extern void local_wal_set_recovery_point(void);
 /*
  * Returns whether pg_rewind might leave hint bits of a lost transaction behind.  The WAL ends at "end", and its last checkpoint is at
- * "checkpoint".  "source_history" is the text of the primary's timeline history file.
+ * "checkpoint".  "source_history" has the lines of the primary's timeline history file.
  */
-extern bool local_wal_may_leave_hints(uint64 checkpoint, struct wal_position end, const char *source_history);
+extern bool local_wal_may_leave_hints(uint64 checkpoint, struct wal_position end, List *source_history);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_LOCAL_WAL_H */

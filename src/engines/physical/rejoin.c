@@ -378,36 +378,33 @@ static bool has_room_for(List *wal_files)
 	return false;
 }
 
-/* Returns what a rewind would get wrong, or NULL.  "source" has the primary's version of checksums, and its timeline history. */
-static const char *find_hazard(const ControlFileData *file, List *source)
+static bool refuse_rewind(const char *reason)
 {
-	/* pg_rewind copies the primary's pg_control, but not all pages. */
-	if (strtoul(linitial(source), NULL, 10) != file->data_checksum_version)
-		return "Only one of this node and the primary has data checksums.";
-	if (local_wal_may_leave_hints(file->checkPoint, node_file->replayed, lsecond(source)))
-		return "A transaction that the cluster has lost began before the last common checkpoint, and may "
-			   "have "
-			   "left hint bits.";
-	return NULL;
+	ereport(LOG, (errmsg("paxoskv cannot rewind the data directory"), errdetail_internal("%s", reason)));
+	node_file->cannot_rewind = true;
+	return false;
 }
 
-static bool is_rewind_safe(const ControlFileData *file, List *source)
+/* U33: pg_rewind would succeed in these cases, but leave wrong data.  This also returns false if the primary does not answer. */
+static bool is_rewind_safe(const struct control *control, const ControlFileData *file)
 {
-	const char *hazard = find_hazard(file, source);
+	List *checksums;
+	List *history;
 
-	if (hazard != NULL)
-		ereport(LOG, (errmsg("paxoskv cannot rewind the data directory"), errdetail_internal("%s", hazard)));
-	return hazard == NULL;
-}
-
-static bool describe_source(const struct control *control, List **source)
-{
-	return tunnel_query(control,
-						psprintf("SELECT data_page_checksum_version, pg_read_file('" XLOGDIR
-								 "/%08X.history') "
-								 "FROM pg_control_init()",
-								 (TimeLineID) control->term),
-						source);
+	if (!tunnel_query(control, "SELECT data_page_checksum_version FROM pg_control_init()", &checksums) ||
+		!tunnel_query(control,
+					  psprintf("SELECT string_to_table(pg_read_file('" XLOGDIR "/%08X.history'), chr(10))",
+							   (TimeLineID) control->term),
+					  &history))
+		return false;
+	/* It copies the primary's pg_control, but not all pages. */
+	if (strtoul(linitial(checksums), NULL, 10) != file->data_checksum_version)
+		return refuse_rewind("Only one of this node and the primary has data checksums.");
+	if (local_wal_may_leave_hints(file->checkPoint, node_file->replayed, history))
+		return refuse_rewind(
+			"A transaction that the cluster has lost began before the last common checkpoint, and "
+			"may have left hint bits.");
+	return true;
 }
 
 /* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
@@ -417,16 +414,13 @@ static RejoinPhase rewind_data(void)
 	ControlFileData *file = read_control_file();
 	List *tablespaces;
 	List *wal_files;
-	List *source;
 	ListCell *cell;
 
 	if (file->state != DB_SHUTDOWNED_IN_RECOVERY ||
 		!control_decode(control, node_file->control, node_file->control_length) ||
 		!is_source_ready(control) || !list_tablespaces(control, &tablespaces) ||
-		!describe_source(control, &source) ||
+		!is_rewind_safe(control, file) ||
 		!tunnel_query(control, "SELECT concat(size, ' ', name) FROM pg_ls_waldir()", &wal_files))
-		return REJOIN_NONE;
-	if ((node_file->cannot_rewind = !is_rewind_safe(file, source)))
 		return REJOIN_NONE;
 	foreach (cell, tablespaces)
 		if ((node_file->cannot_rewind = !prepare_tablespace(lfirst(cell))))

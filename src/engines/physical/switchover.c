@@ -183,6 +183,13 @@ bool switchover_has_sessions(void)
 
 /* ---------------------------------------------------------------- a caller on the former primary */
 
+/* If the election needs this node's vote, the session has to end first. */
+static bool may_outlast_shutdown(const struct control *control)
+{
+	return !RecoveryInProgress() && control->former_shuts_down && MyProcPort != NULL &&
+		   steward_is_dispensable(control, physical_live_places(control), (uint32) paxoskv_node_id);
+}
+
 /* This runs in a signal handler. */
 static void end_if_idle(void)
 {
@@ -363,10 +370,7 @@ uint64 switchover_request(uint32 node_id)
 	error_context_stack = &unknown_outcome;
 	HOLD_INTERRUPTS();
 	is_known = await_resignation(&control, node_id);
-	/* If the election needs this node's vote, the session has to end first. */
-	if ((outlasts = !RecoveryInProgress() && control->term != former_term &&
-					control->transfer.successor == node_id && MyProcPort != NULL &&
-					steward_is_dispensable(control, physical_live_places(control), (uint32) paxoskv_node_id)))
+	if ((outlasts = control->term != former_term && may_outlast_shutdown(control)))
 		outlast_shutdown();
 	RESUME_INTERRUPTS();
 	if (!is_known || (control->term != former_term &&

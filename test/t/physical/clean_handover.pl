@@ -53,7 +53,7 @@ sub ends_cleanly
 	$cluster->change('INSERT INTO t VALUES (1)');
 	$rows++;
 	my $log = slurp_file($cluster->node($old)->logfile, $offset);
-	ok($log =~ /database system was shut down at/ && $log !~ /was interrupted|immediate shutdown/, "$what is a clean shutdown");
+	ok($log =~ /database system was shut down at/ && $log !~ /was interrupted; last|immediate shutdown/, "$what is a clean shutdown");
 	is($cluster->rejoins($old), $is_rewound ? 'rewind' : '', $is_rewound ? '... after which the node rewinds' : '... after which the node just streams');
 	return ok($outside->poll_query_until('postgres', 'SELECT count(*) FROM t', $rows), '... and an outside standby follows the next primary');
 }

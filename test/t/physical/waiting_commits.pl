@@ -62,6 +62,42 @@ like(ask($wires{'a terminated backend'}, 'SELECT 1'), qr/^ended/, '... which end
 $cluster->is_everywhere($count, 8, 'all nodes have them');
 $impostor->kill_kill;
 
+# ---------------------------------------------------------------- another extension gets in the way
+
+my $library = PostgreSQL::Test::Utils::tempdir() . '/interference.so';
+system_or_bail(qw(cc -shared -fPIC -pthread -I), `pg_config --includedir-server` =~ s/\n//r, '-o', $library, $0 =~ s,[^/]*\z,interference.c,r);
+$cluster->query(1, "CREATE FUNCTION $_() RETURNS void LANGUAGE c AS '$library'") for qw(start_thread cancel_on_sigusr2);
+$cluster->query(1, 'GRANT SET ON PARAMETER log_min_messages TO app');
+
+sub cancel_commit
+{
+	my ($setup, $signal) = @_;
+	my $primary = $cluster->settle;
+	my $wire = $cluster->wire($primary);
+	ask($wire, $setup);
+	$cluster->hold_wal($primary);
+	post($wire, $insert);
+	CORE::kill $signal, $cluster->wait_for_commits($primary, 1);
+	return $wire;
+}
+
+my $threaded = cancel_commit('SELECT start_thread()', 'INT');
+$cluster->query(1, 'SELECT pg_sleep(0.3)');
+is($cluster->query(1, $count), 8, "a cancel request that reaches another thread does not end a commit's wait");
+$cluster->resume(1);
+is(outcome($threaded), 'INSERT 0 1', '... so the quorum acknowledges it');
+
+$cluster->expect([ $cluster->ids ], 'crash', like => qr/before a majority had it|terminated by signal 6/);
+for my $silence ('', 'SET client_min_messages = error; SET log_min_messages = error;')
+{
+	my $primary = $cluster->settle;
+	like(outcome(cancel_commit("$silence SELECT cancel_on_sigusr2()", 'USR2')), qr/^ended 40003: .*before a majority had it/,
+		'a wait that ends without a quorum crashes the server' . ($silence && ', even if PostgreSQL does not warn'));
+	$cluster->resume($primary);
+	$cluster->wait_for_log($primary, qr/all server processes terminated/);
+	$cluster->rejoins($primary);
+}
+
 # ---------------------------------------------------------------- the server stops while a commit waits
 
 sub begin_unreplicated_commit
