@@ -60,6 +60,12 @@ static bool is_own_signal(void)
 	return stat(STANDBY_SIGNAL_FILE, &status) == 0 && status.st_size == strlen(SIGNAL_TEXT);
 }
 
+/* A flag would not do, because version 0.6.0 knows nothing of it, and may have been the primary after a downgrade. */
+bool member_guard_expects_signal(void)
+{
+	return node_file->guarded_term == (uint8) node_file->term;
+}
+
 /* On a full disk, an empty file has to do. */
 void member_guard_create_signal(void)
 {
@@ -75,7 +81,7 @@ void member_guard_create_signal(void)
 		(void) close(file);
 		fsync_fname(".", true);
 	}
-	node_file->is_promoting = false;
+	node_file->guarded_term = (uint8) node_file->term;
 }
 
 /* A standby would wait for more WAL at the end of the archive. */
@@ -88,7 +94,7 @@ void member_guard_remove_signal(void)
 /* "paxosctl leave" removes the guard's file first, and then the signal. */
 void member_guard_repair_signal(void)
 {
-	if (!node_file->is_promoting && !exists(STANDBY_SIGNAL_FILE) && exists(MEMBER_FILE))
+	if (member_guard_expects_signal() && !exists(STANDBY_SIGNAL_FILE) && exists(MEMBER_FILE))
 		write_durably(STANDBY_SIGNAL_FILE, SIGNAL_TEXT, DEBUG1);
 }
 
@@ -152,7 +158,7 @@ static const char *find_outside_change(void)
 	if (!file->wal_log_hints)
 		return "Its WAL has been reset, or the server has run without paxoskv.";
 	if (file->state != DB_IN_ARCHIVE_RECOVERY && file->state != DB_SHUTDOWNED_IN_RECOVERY &&
-		exists(MEMBER_FILE) && !exists(STANDBY_SIGNAL_FILE) && !node_file->is_promoting)
+		exists(MEMBER_FILE) && !exists(STANDBY_SIGNAL_FILE) && member_guard_expects_signal())
 		return "Its file \"" STANDBY_SIGNAL_FILE "\" has been removed, so it may have run without paxoskv.";
 	return NULL;
 }

@@ -10,6 +10,8 @@
 extern void member_guard_check_data(void);
 /* Creates standby.signal durably, at each start and after the promotion that has removed it. */
 extern void member_guard_create_signal(void);
+/* Returns false from the beginning of a promotion until that call. */
+extern bool member_guard_expects_signal(void);
 /* In the postmaster of a restored backup: removes the standby.signal that the backup has from a member. */
 extern void member_guard_remove_signal(void);
 

@@ -38,7 +38,7 @@ typedef struct NodeFile
 	bool cannot_rewind;
 	bool is_disowned;      /* the data counts as foreign, and may be replaced */
 	bool has_earlier_keys; /* U29: a cluster that forms here takes them over */
-	bool is_promoting;     /* U32: PostgreSQL may have removed standby.signal */
+	uint8 guarded_term;    /* U32: if this is the low byte of "term", standby.signal should exist */
 
 	uint32 phase;
 	uint64 system_id;             /* of the data for which that phase is meant */

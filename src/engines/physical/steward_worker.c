@@ -354,7 +354,7 @@ static void enter_term(uint64 term, bool promotes)
 	if (node_file->term == term && !promotes)
 		return;
 	node_file->term = term;
-	node_file->is_promoting = promotes;
+	node_file->guarded_term = (uint8) (promotes ? term - 1 : term);
 	node_file_sync();
 }
 
@@ -385,7 +385,7 @@ static void act(StewardWorker *worker, enum steward_action action)
 			promote(&worker->steward, facts->control);
 			break;
 		case ACTION_RECOUNT:
-			if (node_file->is_promoting)
+			if (!member_guard_expects_signal())
 				finish_promotion(&worker->steward);
 			senders_close();
 			drain_end();
