@@ -27,6 +27,7 @@ type cluster struct {
 	fail    context.CancelCauseFunc
 	random  *rand.Rand
 	history *history
+	tally   tally
 	journal *os.File
 	nodes   []*node
 	primary *node // as of the last time that the cluster was whole
@@ -52,9 +53,11 @@ func (c *cluster) note(format string, arguments ...any) {
 	}
 }
 
-func (c *cluster) sleep(duration time.Duration) {
+func (c *cluster) sleep(duration time.Duration) { sleep(c.ctx, duration) }
+
+func sleep(ctx context.Context, duration time.Duration) {
 	select {
-	case <-c.ctx.Done():
+	case <-ctx.Done():
 	case <-time.After(duration):
 	}
 }
@@ -94,6 +97,7 @@ func (c *cluster) initialize(n *node, membership string, isSeed bool) {
 		membership += tlsSettings
 	}
 	c.check(n.initialize(membership, isSeed))
+	c.check(n.leaveForeignFiles())
 }
 
 func (c *cluster) form() {

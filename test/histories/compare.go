@@ -26,10 +26,13 @@ const (
 
 // comparison is one round.
 type comparison struct {
-	relations   map[string]relation
-	mask        func(r relation, block int, p page) (page, error)
+	relations map[string]relation
+	mask      func(r relation, block int, p page) (page, error)
+	// The WAL between these positions was written while the images were taken.
+	redo, end   lsn
 	differences map[string]error // by their places
 	pages       int              // of the standbys
+	changing    int              // the pages that were not compared
 	// A crash leaves the files of the relations and databases that were being created. PostgreSQL never removes or reads them.
 	unreferenced int
 }
@@ -39,6 +42,9 @@ func (c *comparison) note(err error, place string, arguments ...any) {
 		c.differences[fmt.Sprintf(place, arguments...)] = err
 	}
 }
+
+// isChanging tells whether a page was written after the checkpoint. Its full image is in the WAL then, and replaces any difference.
+func (c *comparison) isChanging(p page) bool { return p.lsn() > c.redo && p.lsn() <= c.end }
 
 func (c *comparison) comparePage(r relation, block int, expected, found page) error {
 	if bytes.Equal(expected, found) || (expected.isUnused() && found.isUnused()) {
@@ -76,6 +82,10 @@ func (c *comparison) compareRelation(r relation, primary, other *image) {
 	}
 	for block := range max(len(expected), len(found)) / pageSize {
 		p := pageAt(found, block)
+		if c.isChanging(p) || c.isChanging(pageAt(expected, block)) {
+			c.changing++
+			continue
+		}
 		err := c.comparePage(r, block, pageAt(expected, block), p)
 		if r.ResourceManager == "heap" {
 			err = errors.Join(err, p.checkHints(primary.commitLog), p.checkVisibility(other.files[file+"_vm"], block))
@@ -156,6 +166,11 @@ func (c *cluster) compareOnce(conn *pgx.Conn) (*comparison, *image, error) {
 		return nil, nil, err
 	}
 	round := &comparison{relations: relations, differences: map[string]error{}}
+	err = conn.QueryRow(c.ctx, "SELECT (redo_lsn - '0/0')::bigint, (pg_current_wal_insert_lsn() - '0/0')::bigint FROM pg_control_checkpoint()").
+		Scan(&round.redo, &round.end)
+	if err != nil {
+		return nil, nil, err
+	}
 	round.mask = func(r relation, block int, p page) (page, error) {
 		var masked []byte
 		err := conn.QueryRow(c.ctx, "SELECT mask_page($1, $2, $3)", r.ResourceManager, block, []byte(p)).Scan(&masked)
@@ -181,10 +196,10 @@ func (c *cluster) compareFiles() (round *comparison, err error) {
 				lasting = round.differences
 			}
 			maps.DeleteFunc(lasting, func(place string, _ error) bool { return round.differences[place] == nil })
-			c.note("round %d has compared %d pages, and %d differences remain", number+1, round.pages, len(lasting))
 			if len(lasting) == 0 {
 				return checkComparison(round, primary)
 			}
+			c.note("round %d of the comparison leaves %v", number+1, describeDifferences(lasting))
 			c.sleep(time.Duration(number) * pollInterval)
 		}
 		return describeDifferences(lasting)

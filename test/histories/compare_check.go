@@ -20,6 +20,7 @@ var damages = []struct {
 		copy(p[p.lower():], p[pageHeaderSize:][:linePointerSize])
 		native.PutUint16(p[lowerOffset:], uint16(p.lower()+linePointerSize))
 	}},
+	{"a page from lost WAL", "the page has", func(_ *image, _ string, p page) { p.tuples()[0][40], p[0], p[3] = 0, 1, 1 }},
 	{"an extra page", "only one of the pages", func(i *image, file string, p page) { i.files[file] = append(i.files[file], p...) }},
 	{"a wrong abort hint", "a hint bit", func(_ *image, _ string, p page) {
 		infomask := p.tuples()[0][infomaskOffset:]
@@ -51,7 +52,7 @@ func checkComparison(round *comparison, primary *image) error {
 	for _, damage := range damages {
 		damaged := &image{"the damaged copy", map[string][]byte{file: slices.Clone(primary.files[file])}, maps.Clone(primary.control), primary.commitLog}
 		damage.apply(damaged, file, pageAt(damaged.files[file], 0))
-		trial := &comparison{relations: relations, mask: round.mask, differences: map[string]error{}}
+		trial := &comparison{relations: relations, mask: round.mask, end: round.end, redo: round.end, differences: map[string]error{}}
 		trial.compare(primary, damaged)
 		if report := describeDifferences(trial.differences); !strings.Contains(report.Error(), damage.reported) {
 			return fmt.Errorf("the comparison misses %s, and reports %w", damage.what, report)

@@ -31,7 +31,8 @@ var faults = []fault{
 	{name: "freeze-primary", strike: freeze, victim: thePrimary},
 	{name: "freeze-standby", strike: freeze, victim: aStandby},
 	{name: "kill-backend", strike: killBackend, victim: anyNode, explains: killedProcess},
-	{name: "fast-shutdown", strike: shutDown, victim: anyNode},
+	{name: "stop-primary", strike: shutDown, victim: thePrimary},
+	{name: "stop-standby", strike: shutDown, victim: aStandby},
 	{name: "switchover", strike: switchOver, victim: aStandby},
 	{name: "isolate-primary", strike: isolate(0), victim: thePrimary},
 	{name: "isolate-standby", strike: isolate(0), victim: aStandby},
@@ -46,6 +47,11 @@ var faults = []fault{
 	{name: "interrupt-rewind", strike: interruptRewind, victim: thePrimary, mayClone: true},
 	{name: "interrupt-clone", strike: interruptClone, victim: nextToReplace, mayClone: true},
 	{name: "replace", strike: replace, victim: nextToReplace, mayClone: true},
+	{name: "misconfigure", strike: misconfigure, victim: anyNode, mayClone: true},
+	{name: "reset-settings", strike: resetSettings, victim: anyNode, mayClone: true},
+	{name: "remove-signal", strike: removeStandbySignal, victim: thePrimary, mayClone: true},
+	{name: "reset-wal", strike: resetWAL, victim: anyNode, mayClone: true},
+	{name: "promote-standby", strike: promoteStandby, victim: aStandby},
 }
 
 func thePrimary(c *cluster) *node { return c.primary }
@@ -82,6 +88,15 @@ func (c *cluster) kill(nodes ...*node) {
 		n.kill()
 	}
 	c.hurry.Store(false)
+}
+
+func (c *cluster) stop(n *node) {
+	c.note("stopping %v", n)
+	c.check(n.beginFastShutdown())
+	c.hurry.Store(false)
+	if !c.watch(failoverPatience, n.isDown) {
+		c.fail(fmt.Errorf("%v has not stopped after a fast shutdown", n))
+	}
 }
 
 func (c *cluster) drop(rules []string) {
@@ -161,11 +176,7 @@ func killBackend(c *cluster, victim *node) {
 }
 
 func shutDown(c *cluster, victim *node) {
-	c.check(victim.beginFastShutdown())
-	c.hurry.Store(false)
-	if !c.watch(failoverPatience, victim.isDown) {
-		c.fail(fmt.Errorf("%v has not stopped after a fast shutdown", victim))
-	}
+	c.stop(victim)
 	c.hold()
 	c.start(victim)
 }
@@ -281,7 +292,12 @@ func killWinner(c *cluster, primary *node) {
 
 // interruptCopy crashes a node or its source during a program or just after it, when the copy is being installed.
 func (c *cluster) interruptCopy(program string, target, source *node, within time.Duration) {
-	if !c.watch(recoveryPatience, func() bool { return isRunning(program) }) {
+	if !c.watch(recoveryPatience, func() bool {
+		if target.log.has(unsafeRewindMessage) {
+			program = "pg_basebackup"
+		}
+		return isRunning(program)
+	}) {
 		c.fail(fmt.Errorf("%v has not run %s", target, program))
 	}
 	c.sleep(c.upTo(within))

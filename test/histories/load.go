@@ -1,5 +1,5 @@
 // The load on a cluster in physical mode. Each node has one client for lists, in the application's database, and one for keys.
-// One more client changes files in the ways that a rewind has to undo. The load is light except just before a fault.
+// The other clients are in churn.go. The load is light except just before a fault.
 
 package main
 
@@ -33,25 +33,12 @@ var serverSchema = []string{
 }
 
 func applicationSchema() []string {
-	statements := []string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable,
-		"CREATE TABLE filler (id bigserial PRIMARY KEY, body text) TABLESPACE space"}
+	statements := append([]string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable}, churnSchema...)
 	for table := range listTables {
 		statements = append(statements, fmt.Sprintf("CREATE TABLE replicated.lists_%d (name text PRIMARY KEY, items int[] NOT NULL) TABLESPACE %s",
 			table, []string{"pg_default", "space"}[table%2]))
 	}
 	return statements
-}
-
-// A string with several statements is one transaction.
-var churn = []string{
-	"INSERT INTO filler (body) SELECT repeat('x', 1000) FROM generate_series(1, 200)",
-	"INSERT INTO filler (body) SELECT repeat('y', 1000) FROM generate_series(1, 200)",
-	"UPDATE filler SET body = reverse(body) WHERE id % 16 = 0",
-	"DELETE FROM filler WHERE id % 3 = 0",
-	"VACUUM filler",
-	"TRUNCATE filler",
-	"DROP TABLE IF EXISTS scratch; CREATE TABLE scratch AS SELECT * FROM filler LIMIT 50; CREATE INDEX ON scratch (id)",
-	"DROP TABLE IF EXISTS scratch; CREATE TABLE scratch TABLESPACE space AS SELECT * FROM filler LIMIT 50",
 }
 
 // startLoad returns the function that stops the clients.
@@ -65,7 +52,7 @@ func (c *cluster) startLoad() (stop func()) {
 		})
 		all.Go(func() { c.repeat(ctx, registers, func(ctx context.Context) error { return c.useKey(ctx, registers) }) })
 	}
-	all.Go(func() { c.churnFiles(ctx) })
+	c.startChurn(ctx, &all)
 	return func() {
 		cancel()
 		all.Wait()
@@ -126,24 +113,4 @@ func (c *cluster) appendToLists(ctx context.Context, user *client, n *node) erro
 
 func (c *cluster) useKey(ctx context.Context, user *client) error {
 	return user.operate(ctx, keys{}, fmt.Sprintf("key %d %d", c.age(), rand.IntN(registersNow)), kind(rand.IntN(3)))
-}
-
-// churnFiles ignores errors, because only the equality of the copies is checked for its tables.
-func (c *cluster) churnFiles(until context.Context) {
-	for until.Err() == nil {
-		ctx, cancel := context.WithTimeout(c.ctx, clientPatience)
-		_ = c.nodes[rand.IntN(len(c.nodes))].session(ctx, "app", "app", func(conn *pgx.Conn) (err error) {
-			for i := 0; i < 8 && err == nil && until.Err() == nil; i++ {
-				statement := churn[rand.IntN(len(churn))]
-				if rand.IntN(40) == 0 {
-					statement = "CHECKPOINT"
-				}
-				_, err = conn.Exec(ctx, statement)
-				time.Sleep(rand.N(time.Second))
-			}
-			return err
-		})
-		cancel()
-		time.Sleep(200 * time.Millisecond)
-	}
 }

@@ -23,10 +23,11 @@ const (
 	diskSize = 2 << 30
 
 	// These are the paths that a server sees.
-	programs   = "/srv/pg/bin/"
-	dataPath   = "/srv/data/pgdata"
-	walPath    = "/srv/wal/pg_wal"
-	tablespace = "/srv/space/app"
+	programs        = "/srv/pg/bin/"
+	dataPath        = "/srv/data/pgdata"
+	walPath         = "/srv/wal/pg_wal"
+	tablespace      = "/srv/space/app"
+	extraTablespace = "/srv/space/extra"
 
 	ext4Shutdown   = 0x8004587d // EXT4_IOC_SHUTDOWN
 	ext4NoLogFlush = 2          // EXT4_GOING_FLAGS_NOLOGFLUSH
@@ -147,7 +148,8 @@ func (m machine) newDisk() error {
 	if err != nil {
 		return err
 	}
-	return shell(`cd "$1"; mkdir -p data wal "$2"; chown -R "$3" data wal space`, m.disk(), m.outside(tablespace), fmt.Sprintf("%d:%d", m.uid, m.gid))
+	return shell(`cd "$1"; mkdir -p data wal "$2" "$3"; chown -R "$4" data wal space`,
+		m.disk(), m.outside(tablespace), m.outside(extraTablespace), fmt.Sprintf("%d:%d", m.uid, m.gid))
 }
 
 // loseUnflushedWrites stops the file system without writing its cache or journal, and mounts it again. Nothing may be using it.

@@ -64,10 +64,12 @@ func (l *serverLog) Write(text []byte) (int, error) {
 	return l.file.Write(text)
 }
 
-func (l *serverLog) has(text string) bool {
+func (l *serverLog) has(text string) bool { return l.count(text) > 0 }
+
+func (l *serverLog) count(text string) int {
 	l.lock.Lock()
 	defer l.lock.Unlock()
-	return bytes.Contains(l.unread, []byte(text))
+	return bytes.Count(l.unread, []byte(text))
 }
 
 func (l *serverLog) takeLines() string {
@@ -102,13 +104,15 @@ func (n *node) conninfo(user, database string) string {
 	return fmt.Sprintf("host=%s port=%d user=%s dbname=%s sslmode=prefer", n.address(), sqlPort, user, database)
 }
 
-// initialize creates an empty server on a new disk. Every other machine has its WAL on a separate volume.
+func (n *node) hasWALVolume() bool { return n.number%2 == 0 }
+
+// initialize creates an empty server on a new disk.
 func (n *node) initialize(settings string, isSeed bool) error {
 	if err := n.newDisk(); err != nil {
 		return err
 	}
 	arguments := []string{"-D", dataPath, "-U", "postgres", "--encoding=UTF8", "--no-locale", "--no-sync", "--wal-segsize=1"}
-	if n.number%2 == 0 {
+	if n.hasWALVolume() {
 		arguments = append(arguments, "--waldir="+walPath)
 	}
 	if err := execute(n.command("initdb", arguments...)); err != nil {
@@ -123,8 +127,8 @@ func (n *node) initialize(settings string, isSeed bool) error {
 }
 
 // start calls onExit if the server exits although the harness has not stopped it.
-func (n *node) start(onExit func(error)) error {
-	command := n.command("postgres", "-D", dataPath)
+func (n *node) start(onExit func(error), options ...string) error {
+	command := n.command("postgres", append(options, "-D", dataPath)...)
 	command.Stdout, command.Stderr = n.log, n.log
 	if err := command.Start(); err != nil {
 		return err
@@ -168,6 +172,13 @@ const allProcesses = "-1"
 // signal takes a process ID of the server's namespace.
 func (n *node) signal(name, pid string) error {
 	return execute(exec.Command("nsenter", "--pid", "--target", strconv.Itoa(n.life.init.Pid), "sh", "-c", `kill -s "$0" -- "$1"`, name, pid))
+}
+
+// commandBesideServer prepares a program that can signal the running server.
+func (n *node) commandBesideServer(program string, arguments ...string) *exec.Cmd {
+	enter := []string{"--pid", "--mount", "--target", strconv.Itoa(n.life.init.Pid),
+		"env", "LC_ALL=C", "chroot", fmt.Sprintf("--userspec=%d:%d", n.uid, n.gid), n.root + "/", programs + program}
+	return exec.Command("nsenter", append(enter, arguments...)...)
 }
 
 func (n *node) beginFastShutdown() error {

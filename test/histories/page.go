@@ -45,15 +45,17 @@ func pageAt(file []byte, block int) page {
 	return file[block*pageSize:][:pageSize]
 }
 
-func (p page) lsn() string {
-	return fmt.Sprintf("%X/%X", native.Uint32(p), native.Uint32(p[4:]))
-}
+type lsn uint64
+
+func (l lsn) String() string { return fmt.Sprintf("%X/%X", uint32(l>>32), uint32(l)) }
+
+func (p page) lsn() lsn { return lsn(native.Uint32(p))<<32 | lsn(native.Uint32(p[4:])) }
 
 func (p page) lower() int { return int(native.Uint16(p[lowerOffset:])) }
 
 // isUnused is also true of a heap page that a primary has initialized for a row that it never inserted. Only the row would have been logged.
 func (p page) isUnused() bool {
-	return string(p) == string(zeroPage) || (native.Uint64(p) == 0 && p.lower() == pageHeaderSize)
+	return string(p) == string(zeroPage) || (p.lsn() == 0 && p.lower() == pageHeaderSize)
 }
 
 // tuples returns the rest of a heap page from the start of each tuple.

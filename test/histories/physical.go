@@ -21,6 +21,8 @@ import (
 const (
 	rewoundMessage = "paxoskv has rewound the data directory"
 	clonedMessage  = "paxoskv has replaced the data directory with a clone"
+	// A node that reports this has to clone, even after an ordinary fault.
+	unsafeRewindMessage = "A transaction that the cluster has lost began before the last common checkpoint"
 	// A later clone would erase a difference, so the files are also compared after every so many faults.
 	comparisonInterval = 5
 )
@@ -31,9 +33,9 @@ type physicalRun struct {
 	checkLogs string // the path of tools/check-logs
 	effects   []effect
 	// These do not end the run, because the cluster can go on.
-	needlessClones, alarms, differences []error
-	comparisons, pages, unreferenced    int
-	passed, failed                      int
+	needlessClones, alarms, differences, lostFiles []error
+	comparisons, pages, changing, unreferenced     int
+	passed, failed                                 int
 }
 
 // examineLogs counts the rejoins since the last call, and collects the alarms that the fault does not explain.
@@ -69,8 +71,15 @@ func (r *physicalRun) strike(number int, f fault) effect {
 	r.awaitWhole()
 
 	e := effect{Fault: f.name, Pause: r.history.longestPause(since), Duration: time.Duration(r.history.now() - since)}
+	unsafeRewinds := 0
+	for _, n := range r.nodes {
+		unsafeRewinds += n.log.count(unsafeRewindMessage)
+		if err := n.checkForeignFiles(); err != nil {
+			r.lostFiles = append(r.lostFiles, fmt.Errorf("after %s: %w", occasion, err))
+		}
+	}
 	e.Rewinds, e.Clones = r.examineLogs(occasion, f.explains)
-	if e.Clones > 0 && !f.mayClone {
+	if e.Clones > unsafeRewinds && !f.mayClone {
 		r.needlessClones = append(r.needlessClones, fmt.Errorf("a node was cloned after %s", occasion))
 	}
 	r.note("%s ends: %+v", occasion, e)
@@ -86,7 +95,8 @@ func (r *physicalRun) compareCopies() {
 		r.differences = append(r.differences, err)
 	}
 	if round != nil {
-		r.comparisons, r.pages, r.unreferenced = r.comparisons+1, r.pages+round.pages, max(r.unreferenced, round.unreferenced)
+		r.comparisons, r.pages, r.changing = r.comparisons+1, r.pages+round.pages, r.changing+round.changing
+		r.unreferenced = max(r.unreferenced, round.unreferenced)
 	}
 }
 
@@ -144,14 +154,18 @@ func (r *physicalRun) judgeAll() {
 		r.report("all nodes have equal tables", detail, err)
 		stuck.Stop()
 	}
-	r.report("all nodes have equal files and pages", fmt.Sprintf("%d pages in %d comparisons; at most %d unreferenced files on all nodes",
-		r.pages, r.comparisons, r.unreferenced), errors.Join(r.differences...))
+	r.report("all nodes have equal files and pages",
+		fmt.Sprintf("%d pages in %d comparisons, and %d skipped as they were changing; at most %d unreferenced files on all nodes",
+			r.pages, r.comparisons, r.changing, r.unreferenced), errors.Join(r.differences...))
 	r.report("the cluster recovers from every fault by itself", fmt.Sprintf("%d faults", len(r.effects)), context.Cause(r.ctx))
 	r.kill(r.nodes...)
 	r.examineLogs("the final checks", nil)
 	r.report("no ordinary fault needs a clone", "", errors.Join(r.needlessClones...))
 	r.report("the logs have no unexplained alarm", "", errors.Join(r.alarms...))
-	detail, err := r.judgeTransactions(len(r.effects))
+	r.report("foreign files survive", "", errors.Join(r.lostFiles...))
+	detail, err := r.tally.judge()
+	r.report("maintenance, long transactions and reads on standbys succeed", detail, err)
+	detail, err = r.judgeTransactions(len(r.effects))
 	r.report("transactions are strictly serializable", detail, err)
 	detail, err = r.judgeKeys(len(r.effects), r.output+"/keys.html")
 	r.report("keys are linearizable", detail, err)
@@ -189,7 +203,7 @@ func selectFaults(names string) ([]fault, error) {
 }
 
 func runPhysical(arguments []string) error {
-	r, place := &physicalRun{cluster: &cluster{history: &history{begun: time.Now()}}}, &site{}
+	r, place := &physicalRun{cluster: &cluster{history: &history{begun: time.Now()}, tally: tally{records: map[string]taskRecord{}}}}, &site{}
 	flags := flag.NewFlagSet("physical", flag.ExitOnError)
 	flags.StringVar(&place.base, "base", "", "the directory for the disks")
 	flags.StringVar(&place.root, "root", "", "the servers' root directory")
