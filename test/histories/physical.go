@@ -21,8 +21,9 @@ import (
 const (
 	rewoundMessage = "paxoskv has rewound the data directory"
 	clonedMessage  = "paxoskv has replaced the data directory with a clone"
-	// A node that reports this has to clone, even after an ordinary fault.
-	unsafeRewindMessage = "A transaction that the cluster has lost began before the last common checkpoint"
+	// A node has to clone, even after an ordinary fault, if a lost transaction spanned the last common checkpoint, or if a
+	// tablespace has been dropped and created again in the same directory.
+	unsafeRewindMessage = "paxoskv cannot rewind the data directory\n"
 	// A later clone would erase a difference, so the files are also compared after every so many faults.
 	comparisonInterval = 5
 )

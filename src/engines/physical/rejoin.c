@@ -423,8 +423,11 @@ static RejoinPhase rewind_data(void)
 		!tunnel_query(control, "SELECT concat(size, ' ', name) FROM pg_ls_waldir()", &wal_files))
 		return REJOIN_NONE;
 	foreach (cell, tablespaces)
-		if ((node_file->cannot_rewind = !prepare_tablespace(lfirst(cell))))
+		if (!prepare_tablespace(lfirst(cell)))
+		{
+			(void) refuse_rewind("The directory of a new tablespace is in use or cannot be created.");
 			return REJOIN_NONE;
+		}
 	remove_stage();
 	remove_future_segments((int) file->xlog_seg_size);
 	if ((node_file->cannot_rewind = !has_room_for(wal_files)))
