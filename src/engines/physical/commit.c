@@ -35,6 +35,7 @@
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/senders.h"
+#include "libs/command/conversation.h"
 #include "serving/session/effects.h"
 #include "serving/session/session.h"
 #include "serving/term/term.h"
@@ -75,6 +76,23 @@ static bool has_counted = false;
 /* ---------------------------------------------------------------- the shield */
 
 /*
+ * In the extended protocol, a statement's CommandComplete waits in the buffer until the commit has ended, and some drivers take it for the
+ * acknowledgment.  So the error replaces it.  If the client has got a part of a message, it only sees the connection end.
+ */
+static void end_connection(const char *error, size_t length)
+{
+	bool is_between_messages = replies_discard();
+
+	if (is_between_messages && session_status.ticket != 0)
+		replies_send(RELAY_MESSAGE, &(char){REPORT_VOID}, 1);
+	if (is_between_messages)
+		replies_send_last(REPLY_ERROR, error, length);
+	else
+		(void) shutdown(MyProcPort->sock, SHUT_WR);
+	whereToSendOutput = DestNone;
+}
+
+/*
  * The backend has to go on waiting, but its client need not.  This runs in a signal handler, so it only acts while the process is asleep
  * at a point where it cannot be sending anything.
  */
@@ -91,8 +109,7 @@ static void give_up_client(void)
 		(event != WAIT_EVENT_SYNC_REP && event >> 24 != PG_WAIT_LOCK >> 24 &&
 		 event >> 24 != PG_WAIT_LWLOCK >> 24))
 		return;
-	replies_send_last(REPLY_ERROR, error, sizeof(error));
-	whereToSendOutput = DestNone;
+	end_connection(error, sizeof(error));
 	ClientConnectionLost = InterruptPending = true;
 }
 
@@ -105,6 +122,9 @@ static void set_synchronous_commit(const char *level)
 /* A signal that the main thread has blocked goes to any other, such as one that PL/Python has started. */
 static void handle_in_main_thread(int number, siginfo_t *sender, void *context)
 {
+	/* The warning about an immediate shutdown would flush the reply; see end_connection(). */
+	if (number == SIGQUIT && shield.is_raised)
+		whereToSendOutput = DestNone;
 	if (!pthread_equal(pthread_self(), main_thread))
 		(void) pthread_kill(main_thread, number);
 	else if ((usual_actions[number].sa_flags & SA_SIGINFO) != 0)
@@ -129,10 +149,16 @@ static void wrap_handler(int number)
 /* Any other way of ending this process would show the commit to other sessions.  A crash leaves it to the next election. */
 pg_noreturn static void crash_without_quorum(void)
 {
+	static const char error[] =
+		"SFATAL\0VFATAL\0C40003\0"
+		"Mterminating connection because the wait for the commit has ended before a majority had it\0"
+		"DThe transaction may or may not be committed.\0";
+
+	if (whereToSendOutput == DestRemote)
+		end_connection(error, sizeof(error));
 	error_context_stack = NULL;
 	ereport(PANIC, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 					errmsg("the wait for a commit has ended before a majority had it"),
-					errdetail("The transaction may or may not be committed."),
 					errhint("An extension may have interrupted the wait.")));
 	pg_unreachable();
 }
@@ -149,6 +175,7 @@ static void prepare_shield(void)
 	main_thread = pthread_self();
 	for (size_t i = 0; i < lengthof(shielded_signals); i++)
 		wrap_handler(shielded_signals[i]);
+	wrap_handler(SIGQUIT);
 	if (MyProcPort != NULL)
 		shield.timer = RegisterTimeout(USER_TIMEOUT, give_up_client);
 	shield.watcher.callback = watch_messages;

@@ -310,6 +310,15 @@ static void end_reply(struct conversation *talk, char type)
 	scan_request(talk);
 }
 
+/* A message that the client has in part is completed. */
+static void discard_held_replies(struct conversation *talk)
+{
+	size_t kept = talk->down.released + talk->down.rest;
+
+	talk->down.end = smaller(talk->down.end, kept > talk->down.flushed ? kept : talk->down.flushed);
+	talk->down.reply = smaller(talk->down.reply, talk->down.end);
+}
+
 /* After REPORT_COMMIT and REPORT_LOST, the reply so far is held back: the client must not see it if the request has to be resent. */
 static void end_report(struct conversation *talk, const char *report, size_t length)
 {
@@ -330,6 +339,8 @@ static void end_report(struct conversation *talk, const char *report, size_t len
 		talk->down.flushed = talk->down.end;
 		talk->backend.reports_flushes = true;
 	}
+	else if (report[0] == REPORT_VOID)
+		discard_held_replies(talk);
 	else if (report[0] == REPORT_SYNCED)
 		take_own_sync(talk);
 	else if (report[0] == REPORT_PARKED)

@@ -30,7 +30,9 @@ enum report_kind
 	REPORT_STATUS = 't', /* a struct session_status */
 	REPORT_COMMIT =
 		'c', /* the request's last commit is about to be submitted; has the command tag, if one is still to come */
-	REPORT_LOST = 'l',  /* the backend is exiting because its term or its server ends; has the SQLSTATE */
+	REPORT_LOST = 'l', /* the backend is exiting because its term or its server ends; has the SQLSTATE */
+	REPORT_VOID =
+		'v', /* the reply so far announces a commit whose outcome is unknown, so the client must not get it */
 	REPORT_PARKED = 'p' /* the backend has begun no further request, and never will */
 };
 

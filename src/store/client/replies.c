@@ -128,6 +128,35 @@ void replies_send(char type, const char *body, size_t length)
 	(void) next_methods->putmessage(type, body, length);
 }
 
+/* The buffer is private to the server, which only ever empties it into the socket of MyProcPort. */
+bool replies_discard(void)
+{
+	const PQcommMethods *server = next_methods != NULL ? next_methods : PqCommMethods;
+	Port *client = MyProcPort;
+	Port sink = {0};
+	uint8 bytes[2 * UNREAD_BYTES_MAX];
+	ssize_t length;
+	ssize_t at = 0;
+	int ends[2];
+
+	if (!server->is_send_pending())
+		return true;
+	if (socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0)
+		return false;
+	sink.sock = ends[0];
+	MyProcPort = &sink;
+	(void) server->flush_if_writable();
+	MyProcPort = client;
+	length = recv(ends[1], bytes, sizeof(bytes), MSG_DONTWAIT);
+	(void) close(ends[0]);
+	(void) close(ends[1]);
+	/* The buffer begins with the rest of a message if that has overflowed it, and the lengths then do not add up. */
+	while (at + 5 <= length)
+		at += 1 + (ssize_t) ((uint32) bytes[at + 1] << 24 | bytes[at + 2] << 16 | bytes[at + 3] << 8 |
+							 bytes[at + 4]);
+	return at == length && !server->is_send_pending();
+}
+
 void replies_send_last(char type, const char *body, size_t length)
 {
 	const PQcommMethods *server = next_methods != NULL ? next_methods : PqCommMethods;

@@ -41,6 +41,8 @@ extern int replies_flush(void);
 extern void replies_send(char type, const char *body, size_t length);
 /* Likewise, but never waits, and then shuts the connection down. */
 extern void replies_send_last(char type, const char *body, size_t length);
+/* Empties the send buffer without sending it.  Returns false if the client may have a part of a message. */
+extern bool replies_discard(void);
 
 /*
  * For the listener, after ReadyForQuery: flushes it and sleeps as the idle server would.  False if the latch was set or the timeout has

@@ -33,7 +33,8 @@ my %requests = (
 	'a terminated backend' => $insert);
 my %wires = map { $_ => $cluster->wire(1) } keys %requests;
 my @impatient = map { $cluster->wire($_) } 1, 2;
-ask($_, "SET paxoskv.commit_timeout = '300ms'") for @impatient;
+my @extended = map { $cluster->wire($_) } 1, 2;
+ask($_, "SET paxoskv.commit_timeout = '300ms'") for @impatient, @extended;
 ask($wires{statement_timeout}, "SET statement_timeout = '2s'; BEGIN; $insert");
 $requests{statement_timeout} = 'COMMIT';
 
@@ -47,7 +48,11 @@ $cluster->freeze_asleep(1, split ' ', $cluster->query(1, 'SELECT pid FROM pg_sta
 
 post($wires{$_}, $requests{$_}) for keys %requests;
 like(ask($_, $insert), qr/^ended 40003: .*may or may not/, 'a commit without a quorum ends as unknown') for @impatient;
-my @pids = $cluster->wait_for_commits(1, @impatient + keys %requests);
+for my $answer (map { $_->ask(PaxosKV::Wire::statement($insert) . PaxosKV::Wire::sync()) } @extended)
+{
+	is("$answer->{state} @{ $answer->{tags} }", '40003 ', '... and in the extended protocol, without a CommandComplete first');
+}
+my @pids = $cluster->wait_for_commits(1, @impatient + @extended + keys %requests);
 CORE::kill 'INT', @pids;
 CORE::kill 'TERM', $wires{'a terminated backend'}->pid;
 $cluster->query(1, 'SELECT pg_sleep(0.3)');
@@ -59,7 +64,7 @@ $cluster->resume(1);
 is(outcome(delete $wires{'a commit in a procedure'}), '57014', 'the cancel request ends a procedure after its commit');
 like(outcome($wires{$_}), qr/^(SET, )?(INSERT|COMMIT)/, "the quorum acknowledges $_") for sort keys %wires;
 like(ask($wires{'a terminated backend'}, 'SELECT 1'), qr/^ended/, '... which ends afterwards');
-$cluster->is_everywhere($count, 8, 'all nodes have them');
+$cluster->is_everywhere($count, 10, 'all nodes have them');
 $impostor->kill_kill;
 
 # ---------------------------------------------------------------- another extension gets in the way
@@ -83,7 +88,7 @@ sub cancel_commit
 
 my $threaded = cancel_commit('SELECT start_thread()', 'INT');
 $cluster->query(1, 'SELECT pg_sleep(0.3)');
-is($cluster->query(1, $count), 8, "a cancel request that reaches another thread does not end a commit's wait");
+is($cluster->query(1, $count), 10, "a cancel request that reaches another thread does not end a commit's wait");
 $cluster->resume(1);
 is(outcome($threaded), 'INSERT 0 1', '... so the quorum acknowledges it');
 
@@ -107,14 +112,15 @@ sub begin_unreplicated_commit
 	$cluster->pause($_) for $cluster->standbys;
 	$cluster->query($primary, 'SELECT pg_terminate_backend(pid) FROM pg_stat_replication');
 	$cluster->wait_for('the senders to exit', sub { $cluster->query($primary, 'SELECT count(*) FROM pg_stat_replication') == 0 });
-	post($wires[0], 'INSERT INTO t VALUES (-1)');
+	$wires[0]->send(PaxosKV::Wire::statement('INSERT INTO t VALUES (-1)') . PaxosKV::Wire::sync());
 	$cluster->wait_for_commits($primary, 1);
 	return ($primary, @wires);
 }
 
 my ($primary, $writer, $reader) = begin_unreplicated_commit();
 $cluster->stop($primary);
-like(outcome($writer), qr/^ended/, 'a fast shutdown ends without acknowledging the commit');
+my $answer = $writer->await;
+ok($answer->{is_closed} && !@{ $answer->{tags} }, 'a fast shutdown ends without acknowledging the commit');
 $cluster->start($primary);
 like($cluster->try($primary, "SET paxoskv.commit_timeout = '200ms'; $_")->{err}, qr/53000: .*cannot tell whether its data/, "the restarted server refuses $_")
   for $count, 'COPY t TO STDOUT', 'DO $$ BEGIN PERFORM FROM t; END $$', 'SELECT pg_try_advisory_lock(1)', 'SELECT lo_get(1)';

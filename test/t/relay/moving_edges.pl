@@ -246,8 +246,7 @@ for my $case (
 	$cluster->stop(1);
 	$cluster->start(1);
 	$cluster->settle if PHYSICAL;
-	# In physical mode the handover can come first, which leaves them to autovacuum, as a crash would.
-	is($cluster->query(1, "SELECT count(*) FROM pg_class WHERE relname = 'scratch'"), 0, 'a shutdown drops temporary tables') if LOGICAL;
+	is($cluster->query(1, "SELECT count(*) FROM pg_class WHERE relname = 'scratch'"), 0, 'a shutdown drops temporary tables');
 	$cluster->transfer(1);
 }
 

@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Moving qw(ask check);
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving qw(PHYSICAL);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -30,13 +30,10 @@ is(draw_and_leave(1, 'blocks'), 1, 'a transaction draws a number, and rolls back
 transfer(2);
 is(draw_and_leave(2, 'blocks'), 51 + 50 * $skipped, 'the next primary continues after a transfer');
 
-if (LOGICAL)
-{
-	draw_and_leave(2, 'stopped');
-	$cluster->stop(2);
-	is(ask($cluster->wire(3), "SELECT nextval('stopped')"), 2, '... and after a shutdown');
-	$cluster->start(2);
-}
+draw_and_leave(2, 'stopped');
+$cluster->stop(2);
+is(ask($cluster->wire(3), "SELECT nextval('stopped')"), 2 + $skipped, '... and after a shutdown');
+$cluster->start(2);
 transfer(1);
 
 my $draw = "SELECT nextval('s<#>')";

@@ -6,4 +6,5 @@ use warnings;
 use FindBin;
 
 our $released = "$ENV{TESTDIR}/released/0.5.0";
-require "$FindBin::RealBin/upgrade_previous_release.pl";
+my $test = "$FindBin::RealBin/upgrade_previous_release.pl";
+require $test;
