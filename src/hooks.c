@@ -605,6 +605,7 @@ void hooks_install(void)
 	next_fmgr = fmgr_hook;
 	fmgr_hook = on_fmgr;
 	process_ids_install();
+	session_watch_messages();
 	session_watch_seed();
 
 	command_before_effect = session_note_command;

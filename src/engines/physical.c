@@ -58,6 +58,7 @@ static void start_server(void)
 	physical_wrap_redo();
 	rejoin_wrap_redo();
 	data_files_wrap_redo();
+	physical_watch_slots();
 }
 
 static Size shmem_size(void)

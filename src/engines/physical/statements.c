@@ -15,8 +15,10 @@
 #include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "pgstat.h"
+#include "replication/slot.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
+#include "utils/fmgrprotos.h"
 #include "utils/fmgrtab.h"
 #include "utils/lsyscache.h"
 
@@ -24,6 +26,7 @@
 #include "engines/physical/commit.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/statements.h"
+#include "libs/command/version.h"
 #include "serving/session/builtins.h"
 #include "serving/session/effects.h"
 #include "serving/session/session.h"
@@ -32,6 +35,7 @@
 #include "store/client/command.h"
 #include "store/client/request.h"
 #include "store/shared/settings.h"
+#include "store/shared/shmem.h"
 
 #define POLL_MS 10
 
@@ -133,21 +137,64 @@ static void begin_write(void)
 
 /* ---------------------------------------------------------------- statements */
 
-/* The client has chosen a server, and would take the primary's files or configuration for that server's. */
+/* X7: a cluster that has formed with this release may not have raised its version yet.  This can be deleted in 0.8.0. */
+static bool is_being_upgraded(void)
+{
+	const struct paxos_config *config = &physical_read_control()->config;
+
+	for (uint32 i = 0; i < config->n_members; i++)
+		if (version_in_features(config->members[i].features) < 7)
+			return shmem_cluster_version() < 7;
+	return false;
+}
+
+/*
+ * The client has chosen a server, and would take the primary's files or configuration for that server's.  An application that means the
+ * primary can say so only once all nodes know the setting.  A backup with the wrong label is never meant.
+ */
 static void check_server_access(const char *what, const char *suffix)
 {
 	uint32 node_id = session_status.ticket != 0 ? pg_atomic_read_u32(&primary_own_backend()->relay_node) : 0;
+	bool is_backup = strncmp(what, "pg_backup_", strlen("pg_backup_")) == 0;
 
-	if (node_id != 0 && node_id != (uint32) paxoskv_node_id && !paxoskv_relay_server_access)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot execute %s%s in a relayed session", what, suffix),
-			 errdetail("It would act on the primary, node %d, but the client is connected to node %u.",
-					   paxoskv_node_id, node_id),
-			 errhint("To act on node %u, connect with the option paxoskv.relay=off. To act on the primary, "
-					 "set paxoskv.relay_server_access to on.",
-					 node_id)));
+	if (node_id == 0 || node_id == (uint32) paxoskv_node_id ||
+		(!is_backup && (paxoskv_relay_server_access || is_being_upgraded())))
+		return;
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+		 errmsg("cannot execute %s%s in a relayed session", what, suffix),
+		 errdetail("It would act on the primary, node %d, but the client is connected to node %u.",
+				   paxoskv_node_id, node_id),
+		 errhint("To act on node %u, connect with the option paxoskv.relay=off. To act on the primary, %s.",
+				 node_id, is_backup ? "connect to that" : "set paxoskv.relay_server_access to on")));
+}
+
+/* A logical slot belongs to a database, and so to the primary. */
+static void check_slot_access(FunctionCallInfo fcinfo)
+{
+	ReplicationSlot *slot = SearchNamedReplicationSlot(NameStr(*PG_GETARG_NAME(0)), true);
+
+	if (slot != NULL && SlotIsPhysical(slot))
+		check_server_access("this function on a physical slot", "");
+}
+
+static Datum drop_slot(PG_FUNCTION_ARGS)
+{
+	check_slot_access(fcinfo);
+	return pg_drop_replication_slot(fcinfo);
+}
+
+static Datum advance_slot(PG_FUNCTION_ARGS)
+{
+	check_slot_access(fcinfo);
+	return pg_replication_slot_advance(fcinfo);
+}
+
+void physical_watch_slots(void)
+{
+	(void) builtin_replace("pg_drop_replication_slot", drop_slot);
+	(void) builtin_replace("pg_replication_slot_advance", advance_slot);
 }
 
 void physical_executor_start(QueryDesc *query, int flags, RunStatement next, void *argument)

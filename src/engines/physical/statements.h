@@ -16,5 +16,7 @@ extern void physical_run_utility(Utility *utility, RunStatement next, void *argu
 extern void physical_end_statement(bool may_have_written);
 extern void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column,
 								   void *argument);
+/* While the library is preloaded: keeps relayed sessions from changing the primary's physical slots unawares. */
+extern void physical_watch_slots(void);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_STATEMENTS_H */

@@ -99,11 +99,13 @@ static void check_verdict(const Move *move, enum conversation_verdict verdict)
 		end_session(move, conversation_verdict_text(&talk, verdict));
 }
 
-/* M33: pg_terminate_backend() and a shutdown of this node end the whole session. */
+/* M33: pg_terminate_backend() and a shutdown of this node end the whole session.  An orderly close also frees its locks at once (K8). */
 static void abort_at_exit(int code, Datum argument)
 {
-	if (backend.socket != PGINVALID_SOCKET)
+	if (backend.socket != PGINVALID_SOCKET && (talk.request.has_begun || talk.is_confused))
 		link_abort(&backend);
+	else
+		link_close(&backend);
 }
 
 /* ---------------------------------------------------------------- waiting */

@@ -7,8 +7,12 @@
  */
 #include "postgres.h"
 
+#include <sys/mman.h>
+#include <unistd.h>
+
 #include "access/transam.h"
 #include "catalog/pg_proc.h"
+#include "utils/fmgrtab.h"
 #include "utils/lsyscache.h"
 
 #include "serving/session/builtins.h"
@@ -22,7 +26,7 @@ static const struct
 } classes[] = {
 	/*
 	 * These only read, or change what the transaction's end undoes or a commit's ticket covers, or can be repeated.  The state of settings,
-	 * sequences and advisory locks, and the effect of a notification, are followed by other means.
+	 * sequences and advisory locks, and the effect of a notification or a logical message, are followed by other means.
 	 */
 	{0, " amvalidate array_sample array_shuffle brin_desummarize_range brin_summarize_new_values "
 		"brin_summarize_range clock_timestamp current_query currtid2 currval cursor_to_xml "
@@ -40,7 +44,8 @@ static const struct
 		"pg_get_wal_resource_managers pg_get_wal_summarizer_state pg_hba_file_rules pg_ident_file_mappings "
 		"pg_indexes_size pg_is_in_recovery pg_is_wal_replay_paused pg_isolation_test_session_is_blocked "
 		"pg_jit_available pg_last_committed_xact pg_last_wal_receive_lsn pg_last_wal_replay_lsn "
-		"pg_last_xact_replay_timestamp pg_lock_status pg_logical_slot_peek_binary_changes "
+		"pg_last_xact_replay_timestamp pg_lock_status pg_logical_emit_message "
+		"pg_logical_slot_peek_binary_changes "
 		"pg_logical_slot_peek_changes pg_ls_archive_statusdir pg_ls_logdir pg_ls_logicalmapdir "
 		"pg_ls_logicalsnapdir pg_ls_replslotdir pg_ls_summariesdir pg_ls_tmpdir pg_ls_waldir "
 		"pg_notification_queue_usage pg_notify pg_partition_ancestors pg_partition_tree pg_prepared_xact "
@@ -62,7 +67,7 @@ static const struct
 	{BUILTIN_HAS_EFFECT,
 	 " pg_cancel_backend pg_clear_attribute_stats pg_clear_relation_stats pg_create_restore_point "
 	 "pg_drop_replication_slot pg_import_system_collations pg_log_backend_memory_contexts "
-	 "pg_log_standby_snapshot pg_logical_emit_message pg_logical_slot_get_binary_changes "
+	 "pg_log_standby_snapshot pg_logical_slot_get_binary_changes "
 	 "pg_logical_slot_get_changes pg_replication_origin_advance pg_replication_origin_create "
 	 "pg_replication_origin_drop pg_replication_slot_advance pg_restore_attribute_stats "
 	 "pg_restore_relation_stats pg_stat_reset pg_stat_reset_backend_stats pg_stat_reset_replication_slot "
@@ -99,4 +104,31 @@ int builtin_traits(Oid function)
 	if (cache[function] == 0)
 		cache[function] = IS_CACHED | look_up(function);
 	return cache[function] & ~IS_CACHED;
+}
+
+/*
+ * No hook sees the arguments of a built-in function.  Rewriting queries would cost every statement a walk of its tree, and still miss the
+ * calls in inlined SQL functions.  So this changes the function's entry in the server's table, which the loader has made read-only.
+ * Privileges and catalogs stay as they are.
+ */
+PGFunction builtin_replace(const char *name, PGFunction replacement)
+{
+	Oid function = fmgr_internal_function(name);
+	FmgrBuiltin *entry = unconstify(FmgrBuiltin *, &fmgr_builtins[fmgr_builtin_oid_index[function]]);
+	PGFunction original = entry->func;
+	size_t page_bytes = (size_t) sysconf(_SC_PAGESIZE);
+	char *page = (char *) &entry->func - (uintptr_t) &entry->func % page_bytes;
+
+	Assert(entry->foid == function);
+	if (mprotect(page, page_bytes, PROT_READ | PROT_WRITE) != 0)
+	{
+		ereport(WARNING, (errmsg("paxoskv could not adapt %s() to relayed sessions: %m", name)));
+		return original;
+	}
+	*(PGFunction volatile *) &entry->func = replacement;
+	/* A large page can also hold other data, which may have been writable. */
+	if (page >= (const char *) fmgr_builtins &&
+		page + page_bytes <= (const char *) &fmgr_builtins[fmgr_nbuiltins])
+		(void) mprotect(page, page_bytes, PROT_READ);
+	return original;
 }

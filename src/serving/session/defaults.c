@@ -7,10 +7,15 @@
 #include "postgres.h"
 
 #include "libpq/pqformat.h"
+#include "miscadmin.h"
 #include "utils/guc.h"
 
 #include "pg_compat.h"
 #include "serving/session/records.h"
+#include "store/shared/settings.h"
+
+/* No setting can have this name, so release 0.6.0 ignores the entry. */
+#define ROLE_OID "role OID"
 
 typedef struct SavedDefault
 {
@@ -93,6 +98,18 @@ static bool has_default(const struct config_generic *setting)
 		   !(is_placeholder(setting) && setting->reset_source == PGC_S_CLIENT);
 }
 
+/* In physical mode, a role has the same OID on all nodes, and its name may be given to another.  The OID begins the setting's "extra". */
+static void save_role_oid(const struct config_generic *setting, StringInfo record)
+{
+	const Oid *role = ((const struct config_string *) setting)->reset_extra;
+
+	if (!paxoskv_physical || role == NULL || !OidIsValid(*role))
+		return;
+	record_add_text(record, ROLE_OID);
+	pq_sendbyte(record, true);
+	record_add_text(record, psprintf("%u", *role));
+}
+
 void defaults_save(StringInfo record)
 {
 	int n;
@@ -106,6 +123,8 @@ void defaults_save(StringInfo record)
 		pq_sendbyte(record, has_default(all[i]));
 		if (has_default(all[i]))
 			record_add_text(record, default_of(all[i], false));
+		if (is_role(all[i]))
+			save_role_oid(all[i], record);
 	}
 }
 
@@ -166,7 +185,10 @@ static const char *former_default(struct config_generic *setting, const SavedDef
 static void restore_default(struct config_generic *setting, const List *defaults)
 {
 	const char *value = former_default(setting, find_default(defaults, setting->name));
+	const SavedDefault *role = is_role(setting) ? find_default(defaults, ROLE_OID) : NULL;
 
+	if (role != NULL)
+		value = GetUserNameFromId(atooid(role->value), false);
 	if (value != NULL &&
 		(strcmp(value, default_of(setting, false)) != 0 || (is_role(setting) && strcmp(value, "none") != 0)))
 		(void) set_config_option(setting->name, value, PGC_SUSET, PGC_S_OVERRIDE, GUC_ACTION_SET, true, ERROR,

@@ -198,6 +198,20 @@ bool session_mark_function(Oid function)
 	return unconfined;
 }
 
+/* The commit's ticket covers a transactional message, which an outbox sends in every transaction.  Both types of message work alike. */
+static Datum emit_message(PG_FUNCTION_ARGS)
+{
+	if (!PG_GETARG_BOOL(0))
+		session_mark();
+	return pg_logical_emit_message_bytea(fcinfo);
+}
+
+void session_watch_messages(void)
+{
+	(void) builtin_replace("pg_logical_emit_message_text", emit_message);
+	(void) builtin_replace("pg_logical_emit_message_bytea", emit_message);
+}
+
 /* The server announces no call of a trigger function, only that it looks one up. */
 void session_mark_trigger(Oid function)
 {

@@ -37,5 +37,7 @@ extern void session_retire_mark(void);
 
 /* Returns the PgStat_TableStatus of each table that the transaction has written to, in whatever way.  This needs track_counts. */
 extern List *session_written_tables(void);
+/* While the library is preloaded: makes a logical message that is not transactional mark its session. */
+extern void session_watch_messages(void);
 
 #endif /* PAXOSKV_PRIMARY_SESSION_EFFECTS_H */

@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include "catalog/pg_authid.h"
@@ -18,9 +17,9 @@
 #include "utils/acl.h"
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
-#include "utils/fmgrtab.h"
 #include "utils/guc.h"
 
+#include "serving/session/builtins.h"
 #include "serving/session/process_ids.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
@@ -263,33 +262,8 @@ static Datum terminate_session(PG_FUNCTION_ARGS)
 			   : BoolGetDatum(false);
 }
 
-/*
- * No hook sees the arguments of a built-in function.  Rewriting queries would cost every statement a walk of its tree, and still miss the
- * calls in inlined SQL functions.  So this changes the function's entry in the server's table, which the loader has made read-only.
- * Privileges and catalogs stay as they are.
- */
-static void replace_builtin(Oid function, PGFunction replacement)
-{
-	FmgrBuiltin *entry = unconstify(FmgrBuiltin *, &fmgr_builtins[fmgr_builtin_oid_index[function]]);
-	size_t page_bytes = (size_t) sysconf(_SC_PAGESIZE);
-	char *page = (char *) &entry->func - (uintptr_t) &entry->func % page_bytes;
-
-	Assert(entry->foid == function);
-	if (mprotect(page, page_bytes, PROT_READ | PROT_WRITE) != 0)
-	{
-		ereport(WARNING, (errmsg("paxoskv could not adapt %s() to relayed sessions: %m", entry->funcName),
-						  errhint("Pass it only process IDs from pg_stat_activity.")));
-		return;
-	}
-	*(PGFunction volatile *) &entry->func = replacement;
-	/* A large page can also hold other data, which may have been writable. */
-	if (page >= (const char *) fmgr_builtins &&
-		page + page_bytes <= (const char *) &fmgr_builtins[fmgr_nbuiltins])
-		(void) mprotect(page, page_bytes, PROT_READ);
-}
-
 void process_ids_install(void)
 {
-	replace_builtin(F_PG_CANCEL_BACKEND, cancel_session);
-	replace_builtin(F_PG_TERMINATE_BACKEND, terminate_session);
+	(void) builtin_replace("pg_cancel_backend", cancel_session);
+	(void) builtin_replace("pg_terminate_backend", terminate_session);
 }

@@ -425,7 +425,7 @@ static uint64 succession_transfer(uint32 node_id)
 		report_failure(node_id, view.term == former_term);
 	error_context_stack = unknown_outcome.previous;
 	if (view.is_starting)
-		ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("node %u has taken over as the primary, but does not serve yet", node_id),
 						errdetail("It is still waiting for its replay worker."),
 						errhint("In a session that is not relayed, repeat the call to wait longer, "

@@ -52,7 +52,7 @@ static const char *const ordinary_functions[] = {
 	"paxos_backup", "paxos_archive_read", "paxos_archive_report", "paxos_archive_drop", "paxos_hold_shards",
 	"paxos_release_shards", "paxos_backup_report", NULL};
 
-/* The install script grants these to paxoskv_admin. */
+/* Earlier manuals grant these to operators by name.  A blanket grant may hide such a grant, so calls are refused only after the update to 0.7.0. */
 static const char *const operator_functions[] = {
 	/* maintenance */
 	"paxos_clear", "paxos_clear_all", "paxos_log", "paxos_trim", "paxos_verify", "paxos_resync",
@@ -61,10 +61,12 @@ static const char *const operator_functions[] = {
 	"paxos_add_node", "paxos_remove_node", "paxos_replace_node", "paxos_move_node", "paxos_set_nodes",
 	"paxos_transfer_leader", "paxos_alter_node", "paxos_set_write_quorum", "paxos_transfer_primary",
 	/* shards */
-	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard",
-	/* the policy */
-	"paxos_grant", "paxos_revoke", "paxos_restrict", "paxos_unrestrict", "paxos_set_quota",
-	"paxos_drop_quota", "paxos_keep_history", "read_grants", NULL};
+	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard", NULL};
+
+/* The install script grants these to paxoskv_admin, along with those above. */
+static const char *const policy_functions[] = {"paxos_grant",        "paxos_revoke",    "paxos_restrict",
+											   "paxos_unrestrict",   "paxos_set_quota", "paxos_drop_quota",
+											   "paxos_keep_history", "read_grants",     NULL};
 
 /* For each of the two schemas, one that 0.3.0 had and one that 0.4.0 added. */
 static const char *const markers[] = {"paxos_define", "paxos_restore_finish", "extension_created",
@@ -129,7 +131,8 @@ static bool is_installed_grant(Form_pg_proc function, Oid role)
 		return false;
 	if (strcmp(name, "shard_call") == 0)
 		return role == get_role_oid(SHARD_ROLE, true);
-	return is_listed(name, operator_functions) && role == get_role_oid(ADMIN_ROLE, true);
+	return (is_listed(name, operator_functions) || is_listed(name, policy_functions)) &&
+		   role == get_role_oid(ADMIN_ROLE, true);
 }
 
 /* Returns the roles in a function's ACL, except for its owner and those that the install script puts there. */
@@ -318,7 +321,8 @@ static void check_grants(HeapTuple tuple)
 			return;
 		blanket = cell;
 	}
-	if (blanket != NULL && is_administrative(function))
+	if (blanket != NULL && is_administrative(function) &&
+		(!is_listed(NameStr(function->proname), operator_functions) || store_has_extension_version("0.7.0")))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for function %s", NameStr(function->proname)),

@@ -134,10 +134,10 @@ sub check
 		if (${ $wire->{node_has_retired} // \0 })
 		{
 			next if $wire->{has_ended}++;
-			# The drain may have let its last request finish.
+			# The drain may have let its last request finish, and after a failover the restart can overtake its error message.
 			my $end = outcome($wire);
 			$end = outcome($wire) if $end !~ /^ended/;
-			like($end, qr/^ended (?:57P01|40003)/, "$when: $wire->{name}, which has restarted");
+			like($end, qr/^ended (?:57P01|40003|lost)/, "$when: $wire->{name}, which has restarted");
 			waitpid delete $wire->{writer}, 0 if $wire->{writer};
 			next;
 		}

@@ -13,7 +13,8 @@ use Time::HiRes qw(time);
 # The primary must not resign while its WAL is held back.
 my $cluster = PaxosKV::Physical->new(conf => PaxosKV::Config::deviations('relay') . "paxoskv.relay_roles = 'app, boss, tenant, other_tenant'\n");
 $cluster->change(q{
-	CREATE ROLE boss LOGIN SUPERUSER; CREATE ROLE tenant LOGIN; CREATE ROLE other_tenant LOGIN; CREATE ROLE reader ROLE app;
+	CREATE ROLE boss LOGIN SUPERUSER; CREATE ROLE tenant LOGIN; CREATE ROLE other_tenant LOGIN; CREATE ROLE reader ROLE app, other_tenant;
+	ALTER ROLE other_tenant SET role = reader;
 	CREATE PROCEDURE put(INOUT n int) LANGUAGE plpgsql AS 'BEGIN INSERT INTO t VALUES (n); COMMIT; END';
 	CREATE DATABASE shop; CREATE DATABASE shop_new});
 my $insert = 'INSERT INTO t VALUES (1)';
@@ -72,15 +73,20 @@ subtest 'replies that PostgreSQL flushes' => sub {
 subtest "one server's files and configuration" => sub {
 	my $file = PostgreSQL::Test::Utils::tempdir() . '/file';
 	my ($direct, $relayed, $local) = map { $cluster->wire(@$_, user => 'boss') } [1], [3], [ 3, 'paxoskv.relay' => 'off' ];
+	my @backup = ("SELECT pg_backup_start('nightly', true)", 'SELECT pg_backup_stop(false)');
 	my @statements = (
-		"SELECT pg_backup_start('nightly', true)", 'SELECT pg_backup_stop(false)', 'ALTER SYSTEM RESET work_mem', 'SELECT pg_reload_conf()',
+		'ALTER SYSTEM RESET work_mem', 'SELECT pg_reload_conf()',
 		"COPY t TO '$file'", "COPY t TO PROGRAM 'cat >/dev/null'", "SELECT pg_read_file('$file')", "SELECT pg_ls_dir('.')",
 		"SELECT pg_drop_replication_slot(slot_name) FROM pg_create_physical_replication_slot('s')");
 	is(ask($relayed, $_), '0A000', "$_ is refused") for @statements, "COPY t FROM '$file'", "SELECT lo_import('$file')", "SELECT lo_export(1, '$file')";
+	ask($direct, "SELECT pg_create_physical_replication_slot('kept', true)");
+	is(ask($relayed, $_), '0A000', "$_ is refused") for "SELECT pg_drop_replication_slot('kept')", "SELECT pg_replication_slot_advance('kept', '1/0')";
+	ask($direct, "SELECT pg_drop_replication_slot('kept')");
 	ask($relayed, 'SET paxoskv.relay_server_access = on');
+	is(ask($relayed, $_), '0A000', "$_ is refused even with paxoskv.relay_server_access") for @backup;
 	for my $case ([ $direct, 'a direct session' ], [ $local, 'paxoskv.relay=off' ], [ $relayed, 'paxoskv.relay_server_access' ])
 	{
-		is(join("\n", grep { $case->[0]->ask(query($_))->{state} ne '00000' } @statements), '', "all work with $case->[1]");
+		is(join("\n", grep { $case->[0]->ask(query($_))->{state} ne '00000' } @statements, $case->[0] == $relayed ? () : @backup), '', "all work with $case->[1]");
 	}
 	is(ask($cluster->wire(3, user => 'boss'), 'SELECT count(*) > 0 FROM pg_ls_waldir()'), 't', 'monitoring still sees the primary');
 };
@@ -106,8 +112,9 @@ subtest 'a switchover' => sub {
 		(map { ($_ => { before => [$_], after => [ 'SELECT 1' => qr/^ended 57P01: .*seed/ ] }) } "SELECT set_config('seed', '0.5', false)", 'BEGIN; SET seed = 0.5; ROLLBACK'),
 		'harmless functions' => { before => ['SELECT random(), clock_timestamp(), gen_random_uuid()'], after => [ 'SELECT 1' => 1 ] },
 		'SET ROLE, whose name is reused' => { before => ['SET ROLE reader'], after => [ 'SELECT current_user' => 'former_reader' ] },
+		'a default role likewise' => { login => { user => 'tenant' }, after => [ 'SELECT current_user' => 'former_reader' ] },
 		'SET SESSION AUTHORIZATION likewise' => { @boss, before => ['SET SESSION AUTHORIZATION reader'], after => [ 'SELECT session_user' => 'former_reader' ] });
-	$cluster->change('ALTER ROLE reader RENAME TO former_reader; CREATE ROLE reader ROLE app');
+	$cluster->change('ALTER ROLE reader RENAME TO former_reader; CREATE ROLE reader ROLE app, tenant');
 	$cluster->transfer(2);
 	check('afterwards', @sessions);
 };

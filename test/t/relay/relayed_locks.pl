@@ -36,6 +36,11 @@ cmp_ok(seconds_held(closed => sub { undef $wire }), '<', $ttl, 'a client that di
 $wire = holder(3, 'terminated');
 cmp_ok(seconds_held(terminated => sub { terminate('terminated') }), '<', $ttl, '... as does one that is told of its termination');
 
+$wire = holder(3, 'stopped');
+cmp_ok(seconds_held(stopped => sub { $cluster->stop(3) }), '<', $ttl, '... or whose node is shut down');
+$cluster->start(3);
+$cluster->settle;
+
 $wire = holder(3, 'untold');
 $cluster->freeze(3, $wire->pid);
 cmp_ok(seconds_held(untold => sub { terminate('untold') }), '>=', $ttl, '... but not one whose relay cannot tell it');

@@ -134,8 +134,9 @@ subtest 'a caller that is terminated' => sub {
 	$cluster->transfer(1);
 	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
 	$cluster->query(2, 'SELECT pg_terminate_backend(' . $caller->pid . ')');
-	like(error_of($caller), qr/^57P01$unknown/, 'learns that the transfer continues');
-	ask($blocker, 'ROLLBACK');
+	like(error_of($caller), PHYSICAL ? qr/^57P01\|$/ : qr/^57P01$unknown/, 'withdraws the transfer, or learns that it continues');
+	is(primary_after($blocker), 1, '... and in physical mode, the primary stays') if PHYSICAL;
+	ask($blocker, 'ROLLBACK') if !PHYSICAL;
 	$cluster->transfer(2);
 };
 
