@@ -14,6 +14,7 @@
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_control.h"
+#include "common/relpath.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
@@ -31,6 +32,7 @@
 #include "engines/physical/timelines.h"
 #include "serving/guard/relay_role.h"
 #include "serving/relay/dial.h"
+#include "serving/session/builtins.h"
 #include "serving/term/term.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
@@ -245,6 +247,22 @@ static void override_settings(void)
 	worker_apply_settings(settings, lengthof(settings));
 }
 
+/*
+ * U15: pg_rewind copies all that it finds in a tablespace's directory.  The other node stages the tablespaces that it knows of, but one that
+ * is created meanwhile would get this machine's dumps in place of its own.  pg_rewind takes a file without a status for a deleted one.
+ */
+static Datum stat_own_file(PG_FUNCTION_ARGS)
+{
+	char name[MAXPGPATH];
+	Oid tablespace;
+
+	StaticAssertStmt(MAXPGPATH == 1024, "the format has the length of a path");
+	if (sscanf(text_to_cstring(PG_GETARG_TEXT_PP(0)), "pg_tblspc/%u/%1023[^/]", &tablespace, name) == 2 &&
+		strcmp(name, TABLESPACE_VERSION_DIRECTORY) != 0)
+		PG_RETURN_NULL();
+	return pg_stat_file(fcinfo);
+}
+
 static bool is_primary_of(uint32 node_id, uint64 term)
 {
 	uint64 known;
@@ -282,6 +300,7 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 			pause_or_refuse(term, deadline);
 	}
 	override_settings();
+	(void) builtin_replace("pg_stat_file", stat_own_file);
 	am_db_walsender = false;
 	become_superuser(port);
 }

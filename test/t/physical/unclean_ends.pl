@@ -61,11 +61,14 @@ my @files = (
 	map { data($id) . "/$_" } 'pg_wal/ballast', 'base/notes.txt', 'global/pg_control.old', "$directory/$number.bak");
 append_to_file($_, 'precious') for @files;
 $cluster->rejoins($id);
-$cluster->diverge('UPDATE big SET n = 0');
+$primary = $cluster->diverge('UPDATE big SET n = 0');
+# pg_rewind would fail on this if it looked at the primary's other files.
+my $private = $cluster->query($primary, "SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'disk'") . '/lost+found';
+mkdir $private, 0 or die $!;
 $cluster->start($id);
 for my $way (qw(rewind clone))
 {
-	$cluster->permit_replacing($id) if $way eq 'clone';
+	rmdir $private and $cluster->permit_replacing($id) if $way eq 'clone';
 	$cluster->wait_for_log($id, qr/paxoskv has \w+ the data directory/);
 	$cluster->is_everywhere('TABLE big', 1, 'a node with other files among its data rejoins');
 	is($cluster->rejoins($id), $way, "... by a $way");
