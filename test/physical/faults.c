@@ -139,6 +139,8 @@ static bool may_damage(const struct node *victim, bool loses_log)
 	uint32_t intact = 0;
 	uint32_t intact_ids = 0;
 
+	if (world.is_ruinous)
+		return true;
 	EACH_NODE (node)
 		if (node != victim && node->store != 0 && is_intact(node))
 		{
@@ -209,7 +211,8 @@ static void promote_by_hand(struct node *node)
 
 static void lose_disk(struct node *node)
 {
-	if ((world.declared >> node->id & 1) != 0 && may_damage(node, true))
+	/* Until the first election, no rule can tell the seed's data from an empty database. */
+	if ((world.declared >> node->id & 1) != 0 && world.control.system_id != 0 && may_damage(node, true))
 		provision(node);
 }
 
@@ -243,7 +246,7 @@ static void declare_members(struct node *victim)
 
 	EACH_NODE (node)
 		if (node->data.is_rogue || position_is_before(position_of(node->data.flushed), node->lost))
-			if (store_of(&world.control.config, node->id) != 0)
+			if (store_of(&world.control.config, node->id) != 0 && !world.is_ruinous)
 				return;
 	if (declared == 0 || __builtin_popcount(declared) > 5 || has_lost_disk() || world.control.system_id == 0)
 		return;
@@ -260,7 +263,8 @@ enum theme
 {
 	LEASES = 1 << 0,
 	DAMAGE = 1 << 1,
-	SPLITS = 1 << 2
+	SPLITS = 1 << 2,
+	RUIN = 1 << 3 /* more damage than the cluster tolerates */
 };
 
 static const struct fault
@@ -269,31 +273,32 @@ static const struct fault
 	void (*inject)(struct node *node);
 	uint32_t percent;
 	uint32_t themes;
-} faults[] = {{"crash", crash, 60, DAMAGE | SPLITS},
+} faults[] = {{"crash", crash, 60, DAMAGE | SPLITS | RUIN},
 			  {"clean stop", stop_cleanly, 20, 0},
-			  {"power loss", lose_power, 40, DAMAGE},
+			  {"power loss", lose_power, 40, DAMAGE | RUIN},
 			  {"blackout", black_out, 10, 0},
 			  {"worker restart", restart_worker, 60, LEASES},
-			  {"stall", stall, 100, LEASES | DAMAGE | SPLITS},
+			  {"stall", stall, 100, LEASES | DAMAGE | SPLITS | RUIN},
 			  {"stall", stall, 100, 0},
-			  {"partition", partition, 100, LEASES | DAMAGE | SPLITS},
+			  {"partition", partition, 100, LEASES | DAMAGE | SPLITS | RUIN},
 			  {"connection reset", reset_connection, 100, SPLITS},
 			  {"slot overflow", overflow_slot, 10, 0},
-			  {"WAL damage", damage_wal, 100, DAMAGE},
-			  {"image", use_image, 60, DAMAGE},
-			  {"rogue promotion", promote_by_hand, 10, 0},
-			  {"lost disk", lose_disk, 10, 0},
+			  {"WAL damage", damage_wal, 100, DAMAGE | RUIN},
+			  {"image", use_image, 60, DAMAGE | RUIN},
+			  {"rogue promotion", promote_by_hand, 10, RUIN},
+			  {"lost disk", lose_disk, 10, RUIN},
 			  {"new timeout", change_timeout, 100, LEASES},
 			  {"transfer", request_transfer, 80, 0},
-			  {"new members", declare_members, 30, 0}};
+			  {"new members", declare_members, 30, RUIN}};
 
 #define N_FAULTS (sizeof(faults) / sizeof(faults[0]))
 
 void choose_faults(void)
 {
-	uint32_t theme = chance(40) ? 1u << below(3) : 0;
+	uint32_t theme = chance(50) ? 1u << below(4) : 0;
 	uint32_t percent = chance(50) ? 50 : 75;
 
+	world.is_ruinous = theme == RUIN;
 	for (uint32_t i = 0; i < N_FAULTS; i++)
 		if (theme != 0 ? (faults[i].themes & theme) != 0 : chance(percent))
 			world.faults |= 1u << i;

@@ -1,9 +1,11 @@
 /*
- * main.c - runs seeds.  A run forms a cluster, injects faults, lets the cluster recover, and then times one more fault.
+ * main.c - runs seeds.  A run forms a cluster, injects faults, lets the cluster recover, and then times one more fault or a handover.
  *
  *	sim FIRST COUNT		runs these seeds, and stops at the first failure
  *	sim trace SEED		prints the events of one run
+ *	sim scenario NAME	runs that directed scenario, or "all"
  */
+#include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
 
@@ -12,6 +14,8 @@
 #define FAULTY_TIMEOUTS 30
 /* A failed clone pauses for up to 30 s, and a leaving primary for 10 s between its transfers. */
 #define RECOVERY_MAX_MS 90000
+/* This is how long a cluster with too much damage gets to elect a primary that it should not. */
+#define RUIN_CALM_MS 10000
 
 struct world world;
 bool is_tracing;
@@ -48,14 +52,25 @@ void fail(const char *what)
 	EACH_NODE (node)
 		if (is_tracing && node->store != 0)
 			server_describe(node);
-	printf("not ok - seed %" PRIu64 ": %s\n", world.seed, what);
+	if (world.scenario != NULL)
+		printf("not ok - scenario %s: %s\n", world.scenario, what);
+	else
+		printf("not ok - seed %" PRIu64 ": %s\n", world.seed, what);
 	exit(1);
+}
+
+/* A mutant may crash, and its script needs to know in which run. */
+static void report_crash(int signal_number)
+{
+	fail(strsignal(signal_number));
 }
 
 void control_assert_failed(const char *condition, const char *file, int line)
 {
-	TRACE(NULL, "assertion at %s:%d", file, line);
-	fail(condition);
+	char what[500];
+
+	snprintf(what, sizeof(what), "%s (%s:%d)", condition, file, line);
+	fail(what);
 }
 
 static void tick(void)
@@ -162,10 +177,8 @@ static bool has_recovered(void)
 	return true;
 }
 
-static void recover(void)
+static void end_faults(void)
 {
-	uint64_t deadline_ms = world.now_ms + RECOVERY_MAX_MS + 5 * world.promotion_ms;
-
 	TRACE(NULL, "the faults end");
 	world.is_calm = true;
 	world.pace_percent = 100;
@@ -176,11 +189,33 @@ static void recover(void)
 		node->weakness = STALLS;
 		memset(node->stalled_ms, 0, sizeof(node->stalled_ms));
 	}
+}
+
+static void await_recovery(void)
+{
+	uint64_t deadline_ms = world.now_ms + RECOVERY_MAX_MS + 5 * world.promotion_ms;
+
 	for (uint32_t good_ms = 0; good_ms < DEFAULT_TIMEOUT_MS;
 		 good_ms = has_recovered() ? good_ms + TICK_MS : 0)
 	{
 		if (world.now_ms > deadline_ms)
 			fail("the cluster does not recover");
+		tick();
+	}
+}
+
+/* Waits for the acknowledgment of a commit that is written from now on, in that term or a later one. */
+static void await_write(uint64_t term, uint32_t limit_ms)
+{
+	uint64_t deadline_ms = world.now_ms + limit_ms;
+	Wal before = node_of(world.control.primary_id)->data.written;
+
+	world.promotion_ms = 0;
+	while (world.acknowledged->position.timeline < term ||
+		   !position_is_before(before->position, world.acknowledged->position))
+	{
+		if (world.now_ms > deadline_ms)
+			fail("writes do not resume in time");
 		tick();
 	}
 }
@@ -192,23 +227,36 @@ static void time_failover(void)
 	const struct control *control = &world.control;
 	struct node *victim = node_of(chance(80) ? control->primary_id : control->config.members[0].node_id);
 	bool kills = chance(50);
-	uint64_t deadline_ms = world.now_ms + (kills ? 3000 : 5000);
-	uint64_t term = control->term + (victim->id == control->primary_id);
-	Wal before = node_of(control->primary_id)->data.written;
 
 	TRACE(victim, "has the last fault");
-	world.promotion_ms = 0;
 	if (kills)
 		server_stop(victim, chance(50) ? below(3000) : 10000);
 	else
 		victim->stalled_ms[stalls[below(3)]] = UINT64_MAX;
-	while (world.acknowledged->position.timeline < term ||
-		   !position_is_before(before->position, world.acknowledged->position))
-	{
-		if (world.now_ms > deadline_ms)
-			fail("writes do not resume in time");
-		tick();
-	}
+	await_write(control->term + (victim->id == control->primary_id), kills ? 3000 : 5000);
+}
+
+/* U23: an undisturbed transfer or stop takes one term and less than a timeout, and no node has to rewind or clone. */
+static void time_handover(void)
+{
+	const struct control *control = &world.control;
+	struct node *primary = node_of(control->primary_id);
+	uint32_t successor = control->config.members[below(control->config.n_members)].node_id;
+	uint64_t term = control->term + 1;
+
+	TRACE(primary, "hands over to node %u, or stops if that is itself", successor);
+	world.is_handing_over = true;
+	if (successor == primary->id)
+		primary->server.stop_ms = world.now_ms + 200 + below(800);
+	else
+		primary->server.request = (struct control_command){
+			.kind = CONTROL_TRANSFER, .report.term = control->term, .transfer = {successor, CAUSE_REQUEST}};
+	await_write(term, DEFAULT_TIMEOUT_MS);
+	await_recovery();
+	if (control->term != term)
+		fail("a clean handover takes more than one term");
+	if (successor != primary->id && control->primary_id != successor)
+		fail("the successor does not win after a clean handover");
 }
 
 static void run(uint64_t seed)
@@ -217,11 +265,20 @@ static void run(uint64_t seed)
 	form_cluster();
 	while (world.now_ms < FAULTY_TIMEOUTS * world.timeout_ms)
 		tick();
-	recover();
+	end_faults();
+	if (world.is_ruinous)
+		for (uint32_t calm_ms = 0; calm_ms < RUIN_CALM_MS; calm_ms += TICK_MS)
+			tick();
+	else
+		await_recovery();
 	if (world.hazard != NULL)
 		fail(world.hazard);
-	if (world.control.voters.size >= 3)
+	if (world.is_ruinous)
+		return;
+	if (world.control.voters.size >= 3 && chance(60))
 		time_failover();
+	else
+		time_handover();
 }
 
 int main(int argc, char **argv)
@@ -231,9 +288,15 @@ int main(int argc, char **argv)
 
 	if (argc != 3)
 	{
-		fprintf(stderr, "usage: %s FIRST COUNT, or %s trace SEED\n", argv[0], argv[0]);
+		fprintf(stderr, "usage: %s {FIRST COUNT | trace SEED | scenario NAME}\n", argv[0]);
 		return 2;
 	}
+	signal(SIGSEGV, report_crash);
+	signal(SIGBUS, report_crash);
+	signal(SIGILL, report_crash);
+	signal(SIGTRAP, report_crash);
+	if (strcmp(argv[1], "scenario") == 0)
+		return run_scenarios(argv[2]) ? 0 : 2;
 	is_tracing = strcmp(argv[1], "trace") == 0;
 	first = strtoull(argv[is_tracing ? 2 : 1], NULL, 10);
 	count = is_tracing ? 1 : strtoull(argv[2], NULL, 10);

@@ -174,6 +174,7 @@ struct entry
 struct world
 {
 	uint64_t seed;
+	const char *scenario; /* its name, if one is running instead of a seed */
 	uint64_t random;
 	uint64_t now_ms;
 	uint64_t last_id; /* of lives, sessions, stores, systems and connections */
@@ -188,6 +189,7 @@ struct world
 
 	/* The seed's theme */
 	bool is_calm;
+	bool is_ruinous; /* the damage may exceed what the cluster tolerates, so only safety is judged */
 	uint32_t faults; /* a bit for each kind */
 	uint32_t fault_interval_ms;
 	uint32_t ambush_percent;
@@ -201,6 +203,7 @@ struct world
 	Wal shown;
 	const char *hazard; /* it fails the run at its end, so that a loss that follows from it shows first */
 	Wal acknowledged;
+	bool is_handing_over; /* and nothing disturbs that */
 	uint8_t begun[SLOTS_MAX];
 };
 
@@ -263,6 +266,9 @@ void server_tick(struct node *node);
 void provision(struct node *node);
 void choose_faults(void);
 void inject_fault(struct node *victim);
+
+/* scenario.c */
+bool run_scenarios(const char *name);
 
 /* formats.c */
 void check_formats(void);
