@@ -12,6 +12,7 @@
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
 #include "engines/physical/data_files.h"
+#include "engines/physical/database_copies.h"
 #include "engines/physical/decoding.h"
 #include "engines/physical/member_guard.h"
 #include "engines/physical/outcomes.h"
@@ -58,6 +59,7 @@ static void start_server(void)
 	physical_wrap_redo();
 	rejoin_wrap_redo();
 	data_files_wrap_redo();
+	database_copies_wrap_redo();
 	physical_watch_slots();
 }
 
@@ -87,7 +89,7 @@ static void run_utility(Utility *utility, RunStatement next, void *argument)
 {
 	physical_run_utility(utility, next, argument);
 	if (IsA(utility->statement->utilityStmt, AlterSystemStmt))
-		member_guard_repair_include();
+		member_guard_after_alter_system();
 }
 
 static void submit(XactEvent event)

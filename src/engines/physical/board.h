@@ -21,6 +21,7 @@
  *	 node_file.c		what a node remembers about its own data
  *	 rejoin.c			rewinds the data directory, or replaces it with a clone
  *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
+ *	 database_copies.c	keeps replay from copying a database whose source has changed
  *	 tunnel.c			runs pg_rewind and pg_basebackup against the primary, with the cluster's credentials
  */
 #ifndef PAXOSKV_ENGINES_PHYSICAL_BOARD_H

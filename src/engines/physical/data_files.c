@@ -106,8 +106,7 @@ static bool is_number(const char *name)
 	return name[0] != '\0' && name[strspn(name, DIGITS)] == '\0';
 }
 
-/* A database's directory, or a segment of a relation's fork, such as "16384", "t3_16390_fsm" or "16384.1". */
-static bool is_relation_name(const char *name)
+bool data_files_is_relation(const char *name)
 {
 	size_t n = name[0] == 't' ? strspn(name + 1, DIGITS) : 0;
 
@@ -124,14 +123,19 @@ static bool is_relation_name(const char *name)
 /* PostgreSQL removes temporary files at each start, and their directory may be a mount point. */
 static bool is_made_by_postgresql(const char *name)
 {
-	static const char *const prefixes[] = {"PG_VERSION",     "pg_filenode.map", "pg_internal.init",
-										   "archive_status", "summaries",       "xlogtemp.",
-										   "RECOVERYXLOG",   "RECOVERYHISTORY"};
+	static const char *const names[] = {"PG_VERSION",     "pg_filenode.map", "pg_internal.init",
+										"archive_status", "summaries",       "xlogtemp",
+										"RECOVERYXLOG",   "RECOVERYHISTORY"};
 
-	for (size_t i = 0; i < lengthof(prefixes); i++)
-		if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0)
+	/* Some are first written under a temporary name. */
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		const char *rest = strncmp(name, names[i], strlen(names[i])) == 0 ? name + strlen(names[i]) : "-";
+
+		if (rest[0] == '\0' || strcmp(rest, ".tmp") == 0 || (rest[0] == '.' && is_number(rest + 1)))
 			return true;
-	return is_relation_name(name) || IsXLogFileName(name) || IsPartialXLogFileName(name) ||
+	}
+	return data_files_is_relation(name) || IsXLogFileName(name) || IsPartialXLogFileName(name) ||
 		   IsTLHistoryFileName(name) || IsBackupHistoryFileName(name);
 }
 

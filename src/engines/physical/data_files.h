@@ -23,6 +23,8 @@ extern void file_make_directory(const char *path);
 extern void file_remove_tree(const char *path);
 extern void file_move(const char *from, const char *to);
 
+/* A database's directory, or a segment of a relation's fork, such as "16384", "t3_16390_fsm" or "16384.1". */
+extern bool data_files_is_relation(const char *name);
 /*
  * U15: moves what PostgreSQL has made in "base", "global", pg_wal or a tablespace's version directory, or removes it if "to" is NULL.  Other
  * files stay where they are, as does pg_control.  The change is durable on return, and can be repeated after a crash.

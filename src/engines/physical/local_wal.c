@@ -69,6 +69,16 @@ static XLogReaderState *find_last_record(List *history, XLogRecPtr start, XLogRe
 
 /* ---------------------------------------------------------------- the minimum recovery point */
 
+ControlFileData *local_wal_control_file(void)
+{
+	bool is_found;
+	ControlFileData *file = ShmemInitStruct("Control File", sizeof(ControlFileData), &is_found);
+
+	if (!is_found)
+		elog(FATAL, "could not find pg_control in shared memory");
+	return file;
+}
+
 static void check_no_crash_recovery(void)
 {
 	if (!InArchiveRecovery)
@@ -85,13 +95,10 @@ static void check_no_crash_recovery(void)
  */
 void local_wal_set_recovery_point(void)
 {
-	bool is_found;
-	ControlFileData *file = ShmemInitStruct("Control File", sizeof(ControlFileData), &is_found);
+	ControlFileData *file = local_wal_control_file();
 	XLogRecPtr last;
 	List *history;
 
-	if (!is_found)
-		elog(FATAL, "could not find pg_control in shared memory");
 	RmgrTable[RM_XLOG_ID].rm_startup = check_no_crash_recovery;
 	if (file->state == DB_IN_ARCHIVE_RECOVERY || file->state == DB_SHUTDOWNED_IN_RECOVERY)
 		return;

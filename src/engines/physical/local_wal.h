@@ -6,10 +6,13 @@
 
 #include "postgres.h"
 
+#include "catalog/pg_control.h"
 #include "nodes/pg_list.h"
 
 #include "engines/physical/rules/control.h"
 
+/* The server's own copy of pg_control, in shared memory. */
+extern ControlFileData *local_wal_control_file(void);
 /* Whenever shared memory is created: gives a former primary the minimum recovery point that a standby would have. */
 extern void local_wal_set_recovery_point(void);
 /*

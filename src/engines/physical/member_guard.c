@@ -23,14 +23,16 @@
 #include "engines/physical/member_guard.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/rejoin.h"
+#include "store/shared/vitals.h"
 
 #define SIGNAL_TEXT "paxoskv keeps this file on all members, even on the primary.\n"
 #define COMMAND_START "restore_command = 'echo \"paxoskv:"
 #define GUARD_TEXT                                                                                           \
 	"# Written by paxoskv, and removed by \"paxosctl leave\".\n" COMMAND_START                               \
 	" this server is a member of a cluster in physical mode, and cannot run without it. Put paxoskv back "   \
-	"into shared_preload_libraries, and turn paxoskv.physical on. Check postgresql.auto.conf too. To make "  \
-	"it a plain server, then run paxosctl leave.\" >&2; exit 126'\n"
+	"into shared_preload_libraries, and turn paxoskv.physical on; check postgresql.auto.conf too. If this "  \
+	"is "                                                                                                    \
+	"only a copy of a member, delete the file " MEMBER_FILE ".\" >&2; exit 126'\n"
 
 static bool exists(const char *path)
 {
@@ -60,12 +62,6 @@ static bool is_own_signal(void)
 	return stat(STANDBY_SIGNAL_FILE, &status) == 0 && status.st_size == strlen(SIGNAL_TEXT);
 }
 
-/* A flag would not do, because version 0.6.0 knows nothing of it, and may have been the primary after a downgrade. */
-bool member_guard_expects_signal(void)
-{
-	return node_file->guarded_term == (uint8) node_file->term;
-}
-
 /* On a full disk, an empty file has to do. */
 void member_guard_create_signal(void)
 {
@@ -81,52 +77,75 @@ void member_guard_create_signal(void)
 		(void) close(file);
 		fsync_fname(".", true);
 	}
-	node_file->guarded_term = (uint8) node_file->term;
-}
-
-/* A standby would wait for more WAL at the end of the archive. */
-void member_guard_remove_signal(void)
-{
-	if (is_own_signal())
-		(void) durable_unlink(STANDBY_SIGNAL_FILE, FATAL);
-}
-
-/* "paxosctl leave" removes the guard's file first, and then the signal. */
-void member_guard_repair_signal(void)
-{
-	if (member_guard_expects_signal() && !exists(STANDBY_SIGNAL_FILE) && exists(MEMBER_FILE))
-		write_durably(STANDBY_SIGNAL_FILE, SIGNAL_TEXT, DEBUG1);
+	if (node_file_role() == ROLE_PROMOTING && is_own_signal())
+		node_file->role = ROLE_PRIMARY;
 }
 
 /* ---------------------------------------------------------------- the configuration */
 
-/* ALTER SYSTEM replaces an include directive by the settings of its file, which backups would then have. */
-void member_guard_repair_include(void)
+/* Returns NULL if the file cannot be read.  "without_guard" gets all lines but ours. */
+static char *read_automatic_file(StringInfo without_guard)
 {
-	StringInfo before = makeStringInfo();
-	StringInfo after = makeStringInfo();
+	FILE *file = AllocateFile(PG_AUTOCONF_FILENAME, "r");
+	StringInfo text = makeStringInfo();
 	StringInfo line = makeStringInfo();
+
+	if (file == NULL)
+		return errno == ENOENT ? text->data : NULL;
+	while (pg_get_line_buf(file, line))
+	{
+		appendStringInfoString(text, line->data);
+		if (strcmp(line->data, MEMBER_INCLUDE) != 0 && strstr(line->data, COMMAND_START) != line->data)
+			appendStringInfo(without_guard, pg_str_endswith(line->data, "\n") ? "%s" : "%s\n", line->data);
+	}
+	return (ferror(file) | FreeFile(file)) == 0 ? text->data : NULL;
+}
+
+/* ALTER SYSTEM replaces an include directive by the settings of its file, which backups would then have. */
+void member_guard_after_alter_system(void)
+{
+	StringInfo text = makeStringInfo();
+
+	LWLockAcquire(AutoFileLock, LW_EXCLUSIVE);
+	if (exists(MEMBER_FILE) && read_automatic_file(text) != NULL)
+		write_durably(PG_AUTOCONF_FILENAME, psprintf("%s" MEMBER_INCLUDE, text->data), WARNING);
+	LWLockRelease(AutoFileLock);
+}
+
+/* Whoever has overwritten the file may still be editing it, so this only appends. */
+static void include_guard(void)
+{
+	const char *text = read_automatic_file(makeStringInfo());
 	FILE *file;
 
-	if (!exists(MEMBER_FILE))
+	if (text == NULL || strstr(text, MEMBER_INCLUDE) != NULL || strstr(text, COMMAND_START) != NULL ||
+		!exists(MEMBER_FILE) || (file = AllocateFile(PG_AUTOCONF_FILENAME, "a")) == NULL)
 		return;
-	LWLockAcquire(AutoFileLock, LW_EXCLUSIVE);
-	if ((file = AllocateFile(PG_AUTOCONF_FILENAME, "r")) == NULL && errno != ENOENT)
-		ereport(ERROR,
-				(errcode_for_file_access(), errmsg("could not open file \"%s\": %m", PG_AUTOCONF_FILENAME)));
-	while (file != NULL && pg_get_line_buf(file, line))
-	{
-		appendStringInfoString(before, line->data);
-		if (strcmp(line->data, MEMBER_INCLUDE) != 0 && strstr(line->data, COMMAND_START) != line->data)
-			appendStringInfo(after, pg_str_endswith(line->data, "\n") ? "%s" : "%s\n", line->data);
-	}
-	if (file != NULL && (ferror(file) | FreeFile(file)) != 0)
-		ereport(ERROR,
-				(errcode_for_file_access(), errmsg("could not read file \"%s\": %m", PG_AUTOCONF_FILENAME)));
-	appendStringInfoString(after, MEMBER_INCLUDE);
-	if (strcmp(before->data, after->data) != 0)
-		write_durably(PG_AUTOCONF_FILENAME, after->data, WARNING);
-	LWLockRelease(AutoFileLock);
+	/* A part of the line would be a syntax error. */
+	if (!disk_has_less_than(".", BLCKSZ, 1))
+		(void) fputs(text[0] == '\0' || pg_str_endswith(text, "\n") ? MEMBER_INCLUDE : "\n" MEMBER_INCLUDE,
+					 file);
+	if (FreeFile(file) == 0)
+		(void) fsync_fname_ext(PG_AUTOCONF_FILENAME, false, false, LOG);
+}
+
+/* ---------------------------------------------------------------- the guard as a whole */
+
+/* "paxosctl leave" removes the guard's file first, and then the signal. */
+void member_guard_repair(void)
+{
+	if (node_file_role() != ROLE_PROMOTING && !is_own_signal() && exists(MEMBER_FILE))
+		write_durably(STANDBY_SIGNAL_FILE, SIGNAL_TEXT, DEBUG1);
+	include_guard();
+}
+
+/* A standby would wait for more WAL at the end of the archive.  A backup that was made by copying files has the guard's command too. */
+void member_guard_remove(void)
+{
+	if (is_own_signal())
+		(void) durable_unlink(STANDBY_SIGNAL_FILE, FATAL);
+	if (exists(MEMBER_FILE) && durable_unlink(MEMBER_FILE, FATAL) == 0)
+		ProcessConfigFile(PGC_SIGHUP);
 }
 
 void member_guard_install(void)
@@ -139,7 +158,7 @@ void member_guard_install(void)
 	is_installed = true;
 	if (!exists(MEMBER_FILE))
 		write_durably(MEMBER_FILE, GUARD_TEXT, WARNING);
-	member_guard_repair_include();
+	include_guard();
 }
 
 /* ---------------------------------------------------------------- changes from outside */
@@ -157,8 +176,13 @@ static const char *find_outside_change(void)
 		return NULL;
 	if (!file->wal_log_hints)
 		return "Its WAL has been reset, or the server has run without paxoskv.";
-	if (file->state != DB_IN_ARCHIVE_RECOVERY && file->state != DB_SHUTDOWNED_IN_RECOVERY &&
-		exists(MEMBER_FILE) && !exists(STANDBY_SIGNAL_FILE) && member_guard_expects_signal())
+	/* A clone has the primary's pg_control. */
+	if (file->state == DB_IN_ARCHIVE_RECOVERY || file->state == DB_SHUTDOWNED_IN_RECOVERY ||
+		exists(BACKUP_LABEL_FILE))
+		return NULL;
+	if (node_file_role() == ROLE_STANDBY)
+		return "It was a standby, but has run as a primary without paxoskv.";
+	if (node_file_role() == ROLE_PRIMARY && !is_own_signal())
 		return "Its file \"" STANDBY_SIGNAL_FILE "\" has been removed, so it may have run without paxoskv.";
 	return NULL;
 }

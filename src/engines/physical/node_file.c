@@ -18,6 +18,8 @@
 /* "PXKVNOD" and the version.  Like pg_control, the file has the machine's byte order. */
 #define NODE_FILE_MAGIC UINT64CONST(0x50584B564E4F4401)
 
+StaticAssertDecl(sizeof(NodeFile) == 16520, "version 0.6.0 checks the size of the file");
+
 NodeFile *node_file = NULL;
 
 static void create(void)
@@ -58,6 +60,20 @@ void node_file_sync(void)
 {
 	if (msync(node_file, sizeof(NodeFile), MS_SYNC) != 0)
 		ereport(FATAL, (errcode_for_file_access(), errmsg("could not fsync file \"%s\": %m", NODE_FILE)));
+}
+
+NodeRole node_file_role(void)
+{
+	return node_file->role_term == node_file->term ? (NodeRole) node_file->role : ROLE_UNKNOWN;
+}
+
+void node_file_enter_term(uint64 term, NodeRole role)
+{
+	if (node_file->term == term && node_file_role() == role)
+		return;
+	node_file->role = role;
+	node_file->term = node_file->role_term = term;
+	node_file_sync();
 }
 
 /* In this order, the file never claims too much.  Concurrent commits can make it claim slightly too little. */

@@ -24,6 +24,15 @@ typedef enum RejoinPhase
 	REJOIN_MOVING   /* move what is in the stage into place */
 } RejoinPhase;
 
+/* U32: what this node has been in its last term.  The numbers are part of the format. */
+typedef enum NodeRole
+{
+	ROLE_UNKNOWN,
+	ROLE_STANDBY,
+	ROLE_PROMOTING, /* PostgreSQL may have removed standby.signal */
+	ROLE_PRIMARY
+} NodeRole;
+
 /* Everything before "control" lies in one disk sector. */
 typedef struct NodeFile
 {
@@ -38,19 +47,25 @@ typedef struct NodeFile
 	bool cannot_rewind;
 	bool is_disowned;      /* the data counts as foreign, and may be replaced */
 	bool has_earlier_keys; /* U29: a cluster that forms here takes them over */
-	uint8 guarded_term;    /* U32: if this is the low byte of "term", standby.signal should exist */
 
 	uint32 phase;
 	uint64 system_id;             /* of the data for which that phase is meant */
 	struct wal_position replayed; /* when the rewind was ordered */
 	uint32 control_length;
-	uint8 control[CONTROL_BYTES_MAX]; /* likewise; it names the source */
+	uint8 control[CONTROL_BYTES_MAX - 12]; /* likewise; it names the source */
+
+	/* Version 0.6.0 has these bytes in the array, but never reaches them.  So they are void after it has changed "term". */
+	uint32 role;
+	uint64 role_term;
 } NodeFile;
 
 extern NodeFile *node_file;
 
 extern void node_file_open(void);
 extern void node_file_sync(void);
+extern NodeRole node_file_role(void);
+/* Makes both durable, before the node takes part in that term. */
+extern void node_file_enter_term(uint64 term, NodeRole role);
 /* U17: the WAL is durable up to that position, which is the end of a record.  Call this before acknowledging it. */
 extern void node_file_note(struct wal_position position);
 

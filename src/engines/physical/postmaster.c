@@ -169,6 +169,8 @@ static void at_exit(int code, Datum argument)
 {
 	(void) pthread_mutex_unlock(&restarts->life);
 	(void) alarm(0);
+	if (node_file != NULL)
+		member_guard_repair();
 	if (restarts->requester != 0)
 		execute_again(0);
 	else if (code != 0 && ((restarts->has_run && restart_after_crash) || postmaster_lacks_resources()))
@@ -394,7 +396,7 @@ bool postmaster_runs_restored_data(void)
 	{
 		create_file(RESTORED_FILE);
 		fsync_fname(".", true);
-		member_guard_remove_signal();
+		member_guard_remove();
 	}
 	else if (access(RESTORED_FILE, F_OK) != 0 || access(RESET_SIGNAL_FILE, F_OK) == 0)
 		return false;

@@ -18,6 +18,7 @@
 #include "common/relpath.h"
 #include "common/string.h"
 #include "miscadmin.h"
+#include "nodes/value.h"
 #include "storage/fd.h"
 
 #include "pg_compat.h"
@@ -104,6 +105,10 @@ static void redo_tablespace(XLogReaderState *record)
 	if ((XLogRecGetInfo(record) & ~XLR_INFO_MASK) != XLOG_TBLSPC_CREATE || location[0] != '/')
 	{
 		next_redo(record);
+		/* PostgreSQL keeps the link if the directory is not empty, as when a later tablespace has it and this is a second replay. */
+		if ((XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_TBLSPC_DROP)
+			(void) unlink(
+				psprintf(TABLESPACES "/%u", ((xl_tblspc_drop_rec *) XLogRecGetData(record))->ts_id));
 		return;
 	}
 	if ((location = locate(psprintf("%u %s", create->ts_id, location))) == NULL)
@@ -218,7 +223,11 @@ static void unstage_data(void)
 
 void rejoin_order_rewind(const struct control *control, struct wal_position replayed)
 {
-	node_file->control_length = control_encode(control, node_file->control);
+	uint8 *bytes = palloc(CONTROL_BYTES_MAX);
+
+	node_file->control_length = control_encode(control, bytes);
+	CONTROL_ASSERT(node_file->control_length <= sizeof(node_file->control));
+	memcpy(node_file->control, bytes, node_file->control_length);
 	node_file->replayed = replayed;
 	node_file->system_id = GetSystemIdentifier();
 	enter(REJOIN_ORDERED);
@@ -385,6 +394,23 @@ static bool refuse_rewind(const char *reason)
 	return false;
 }
 
+static bool has_shared_tablespace(void)
+{
+	List *locations = NIL;
+	ListCell *cell;
+
+	foreach (cell, file_names_in(TABLESPACES))
+	{
+		char *location = file_link_target(file_join(TABLESPACES, lfirst(cell)));
+
+		if (location != NULL && list_member(locations, makeString(location)))
+			return true;
+		if (location != NULL)
+			locations = lappend(locations, makeString(location));
+	}
+	return false;
+}
+
 /* U33: pg_rewind would succeed in these cases, but leave wrong data.  This also returns false if the primary does not answer. */
 static bool is_rewind_safe(const struct control *control, const ControlFileData *file)
 {
@@ -397,6 +423,9 @@ static bool is_rewind_safe(const struct control *control, const ControlFileData 
 							   (TimeLineID) control->term),
 					  &history))
 		return false;
+	/* It would delete the files of one through the link of the other. */
+	if (has_shared_tablespace())
+		return refuse_rewind("Two tablespaces have the same directory.");
 	/* It copies the primary's pg_control, but not all pages. */
 	if (strtoul(linitial(checksums), NULL, 10) != file->data_checksum_version)
 		return refuse_rewind("Only one of this node and the primary has data checksums.");
@@ -464,10 +493,9 @@ static RejoinPhase discard_data(void)
 	if (!tunnel_run(NULL, lappend(words, psprintf("--waldir=%s/" WAL_STAGE, DataDir))))
 		ereport(FATAL, (errmsg("paxoskv could not create an empty database in place of the discarded one")));
 	node_file->is_disowned = true;
-	ereport(LOG,
-			(errmsg("paxoskv has discarded the data directory"),
-			 errdetail("Its rewind was interrupted, or it was changed outside the cluster. The node will "
-					   "clone the primary.")));
+	ereport(LOG, (errmsg("paxoskv has discarded the data directory"),
+				  errdetail("It could not be recovered, or was changed outside the cluster. The node will "
+							"clone the primary.")));
 	return REJOIN_MOVING;
 }
 

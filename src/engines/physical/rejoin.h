@@ -23,7 +23,7 @@ extern bool rejoin_stage_clone(const struct control *control);
 /* For the steward, which then restarts the server. */
 extern void rejoin_order_install(void);
 extern void rejoin_order_rewind(const struct control *control, struct wal_position replayed);
-/* In the postmaster: the next rejoin replaces the data with an empty database, which then clones the primary. */
+/* In the postmaster or the startup process: the next rejoin replaces the data with an empty database, which then clones the primary. */
 extern void rejoin_order_discard(void);
 /* A job that carries out any such order, before the server starts.  It can be killed at any point.  The argument is unused. */
 extern bool rejoin_at_start(const struct control *unused);

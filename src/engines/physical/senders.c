@@ -13,21 +13,19 @@
 #include "access/table.h"
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
-#include "catalog/pg_control.h"
 #include "common/relpath.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
-#include "replication/slot.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
 #include "storage/ipc.h"
-#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 
 #include "pg_compat.h"
 #include "engines/physical/board.h"
+#include "engines/physical/local_wal.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/timelines.h"
 #include "serving/guard/relay_role.h"
@@ -48,6 +46,8 @@
 #define SQLSTATE_TOO_OLD "58P01"
 #define POLL_MS 5
 #define ROLE_CHECK_MS 1000
+#define STOP_GRACE_MS 200
+#define STOP_LIMIT_MS 1000
 
 static char *store_text(const struct control *control, uint32 node_id)
 {
@@ -133,8 +133,7 @@ static void pause_or_refuse(uint64 term, uint64 deadline)
 /* U23: if no member waits for the shutdown checkpoint, an outside standby must not get it either, because it would diverge. */
 static void end_outside_senders(void)
 {
-	bool is_found;
-	const ControlFileData *file = ShmemInitStruct("Control File", sizeof(ControlFileData), &is_found);
+	const ControlFileData *file = local_wal_control_file();
 
 	for (int i = 0; i < max_wal_senders && file->state != DB_SHUTDOWNED; i++)
 	{
@@ -413,18 +412,44 @@ void senders_isolate(uint32 node_id)
 	SpinLockRelease(&board->mutex);
 }
 
-void senders_end_consumers(void)
+static bool is_member_sender(pid_t pid)
 {
-	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
-	for (int i = 0; i < max_replication_slots; i++)
-	{
-		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
-		pid_t pid = slot->active_pid;
+	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+		if (physical_board->senders.senders[i].node_id != 0 && physical_board->senders.senders[i].pid == pid)
+			return true;
+	return false;
+}
 
-		if (slot->in_use && SlotIsLogical(slot) && pid != 0)
-			(void) kill(pid, SIGTERM);
+/*
+ * U23: the checkpointer waits until each sender has exited or is stopping, which one whose client is slow never is.  So this asks them
+ * early, and terminates those that do not comply while a member is waiting.  The signal is repeated, because they block on their last message.
+ */
+bool senders_prepare_shutdown(void)
+{
+	static uint64 asked_ms = 0;
+	bool is_awaited = false;
+	bool has_members = false;
+	List *laggards = NIL;
+	ListCell *cell;
+
+	if (asked_ms == 0)
+	{
+		asked_ms = clock_ms();
+		WalSndInitStopping();
 	}
-	LWLockRelease(ReplicationSlotControlLock);
+	for (const WalSnd *slot = WalSndCtl->walsnds; slot < WalSndCtl->walsnds + max_wal_senders; slot++)
+	{
+		pid_t pid = slot->pid;
+
+		has_members |= pid != 0 && is_member_sender(pid);
+		if (pid != 0 && slot->state != WALSNDSTATE_STOPPING)
+			laggards = lappend_int(laggards, pid);
+		else
+			is_awaited |= pid != 0 && is_member_sender(pid);
+	}
+	foreach (cell, is_awaited && clock_ms() > asked_ms + STOP_GRACE_MS ? laggards : NIL)
+		(void) kill(lfirst_int(cell), SIGTERM);
+	return laggards == NIL || !has_members || clock_ms() > asked_ms + STOP_LIMIT_MS;
 }
 
 static XLogRecPtr acknowledged_to(pid_t sender)

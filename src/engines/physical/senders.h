@@ -38,8 +38,8 @@ extern void senders_repair_role(void);
 extern void senders_close(void);
 extern void senders_open(const struct control *control);
 extern void senders_isolate(uint32 node_id);
-/* Before a transfer's shutdown, which would wait until each consumer of logical decoding has confirmed all WAL. */
-extern void senders_end_consumers(void);
+/* Called repeatedly during a primary's shutdown.  Returns true once no sender would hold up the checkpoint for which a member waits. */
+extern bool senders_prepare_shutdown(void);
 /* Terminates the senders that are no longer admitted, and sets "senders" and "successor_lsn". */
 extern void senders_tend(struct steward_facts *facts);
 /* Returns how far a quorum has acknowledged the WAL. */

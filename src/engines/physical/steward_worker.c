@@ -70,6 +70,7 @@ typedef struct StewardWorker
 	enum job_state clone;
 
 	/* As the primary */
+	bool is_promoted;
 	enum job_state drain;
 	struct wal_position position;
 	uint64 flushed_slot;
@@ -335,7 +336,6 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 			restart(SIGQUIT, "because it was promoted without an election");
 		case ACTION_HAND_OVER:
 			ereport(LOG, (errmsg("paxoskv is restarting the server as a standby")));
-			senders_end_consumers();
 			postmaster_restart_cleanly(
 				steward_is_dispensable(control, worker->facts.live, worker->facts.node_id)
 					? HAND_OVER_S
@@ -348,22 +348,15 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 	}
 }
 
-static void enter_term(uint64 term, bool promotes)
-{
-	member_guard_install();
-	if (node_file->term == term && !promotes)
-		return;
-	node_file->term = term;
-	node_file->guarded_term = (uint8) (promotes ? term - 1 : term);
-	node_file_sync();
-}
-
 static void act(StewardWorker *worker, enum steward_action action)
 {
 	const struct steward_facts *facts = &worker->facts;
 
 	if (action == ACTION_FOLLOW || action == ACTION_PROMOTE || action == ACTION_CLONE)
-		enter_term(worker->steward.term, action == ACTION_PROMOTE);
+	{
+		member_guard_install();
+		node_file_enter_term(worker->steward.term, action == ACTION_PROMOTE ? ROLE_PROMOTING : ROLE_STANDBY);
+	}
 	switch (action)
 	{
 		case ACTION_NONE:
@@ -385,8 +378,9 @@ static void act(StewardWorker *worker, enum steward_action action)
 			promote(&worker->steward, facts->control);
 			break;
 		case ACTION_RECOUNT:
-			if (!member_guard_expects_signal())
+			if (!worker->is_promoted)
 				finish_promotion(&worker->steward);
+			worker->is_promoted = true;
 			senders_close();
 			drain_end();
 			break;
@@ -499,8 +493,10 @@ static bool may_exit(StewardWorker *worker)
 		(void) kill(PostmasterPid, SIGQUIT);
 	if (!ShutdownRequestPending || term_is_ours() || primary_has_writers())
 		return false;
-	return state != STEWARD_RESIGNED ||
-		   now_ms > worker->steward.entered_ms + term_lease_ms(worker->facts.timeout_ms) / 2;
+	if (state == STEWARD_RESIGNED &&
+		now_ms <= worker->steward.entered_ms + term_lease_ms(worker->facts.timeout_ms) / 2)
+		return false;
+	return RecoveryInProgress() || senders_prepare_shutdown();
 }
 
 /*

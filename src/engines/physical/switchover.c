@@ -8,6 +8,7 @@
 #include "miscadmin.h"
 #include "postmaster/bgwriter.h"
 #include "replication/walsender.h"
+#include "storage/ipc.h"
 #include "storage/pmsignal.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
@@ -139,6 +140,16 @@ static bool is_checkpoint_recent(const struct steward_facts *facts)
 	return false;
 }
 
+/* If the election needs this node's vote, the pause lasts until it has restarted.  So a voter that is restarting itself gets time to return. */
+static bool is_ready(const struct steward_facts *facts)
+{
+	return find_obstacle(facts->control, facts->live, facts->control->transfer.successor) == NULL &&
+		   (facts->control->next_voters.size < 3 ||
+			steward_is_dispensable(facts->control, facts->live, facts->node_id) ||
+			facts->now_ms > requested_ms + 2 * (uint64) paxoskv_election_timeout) &&
+		   is_checkpoint_recent(facts);
+}
+
 /* Sessions do not log in at the successor in advance, because that is still a standby. */
 void switchover_begin_drain(const struct steward_facts *facts)
 {
@@ -155,9 +166,7 @@ enum job_state switchover_drain(const struct steward_facts *facts)
 
 	if (held_ms != 0 && drain_back_off(limit_ms))
 		held_ms = 0;
-	else if (held_ms == 0 && drain_await_transactions(
-								 find_obstacle(control, facts->live, control->transfer.successor) == NULL &&
-								 is_checkpoint_recent(facts)))
+	else if (held_ms == 0 && drain_await_transactions(is_ready(facts)))
 		held_ms = facts->now_ms;
 	pg_atomic_write_u32(&physical_board->blocker, drain_blocker());
 	if (held_ms != 0 && !drain_has_work(limit_ms))
@@ -193,7 +202,8 @@ static bool may_outlast_shutdown(const struct control *control)
 /* This runs in a signal handler. */
 static void end_if_idle(void)
 {
-	if (MyProc->wait_event_info == WAIT_EVENT_CLIENT_READ || whereToSendOutput == DestNone)
+	if (!proc_exit_inprogress &&
+		(MyProc->wait_event_info == WAIT_EVENT_CLIENT_READ || whereToSendOutput == DestNone))
 		ProcDiePending = InterruptPending = true;
 }
 

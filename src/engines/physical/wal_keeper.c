@@ -142,7 +142,6 @@ static long take_turn(void *state, bool has_new_settings)
 		(!is_full || MyReplicationSlot != NULL || SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
 		retain_wal(keeper);
 	archiving_follow();
-	member_guard_repair_signal();
 	condition_measure();
 	if (postmaster_has_stale_settings())
 	{
@@ -152,6 +151,7 @@ static long take_turn(void *state, bool has_new_settings)
 	}
 	if (clock_ms() >= keeper->synced_ms + NOTE_SYNC_MS)
 	{
+		member_guard_repair();
 		node_file_sync();
 		keeper->synced_ms = clock_ms();
 	}

@@ -29,6 +29,7 @@
 #include "store/api/admin_functions.h"
 #include "store/api/extension.h"
 #include "store/catalog/predefined_roles.h"
+#include "store/catalog/store_tables.h"
 
 /* Every function of the extension is administrative unless it is listed here.  The most frequent calls come first. */
 static const char *const ordinary_functions[] = {

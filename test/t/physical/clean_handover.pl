@@ -76,6 +76,19 @@ ends_cleanly(
 		ok(await_archived(switch_wal(next_of($old))), '... so archiving goes on');
 	});
 
+ends_cleanly(
+	'a switchover beside a client that reads no WAL',
+	sub {
+		my ($old) = @_;
+		my $deaf = PaxosKV::Wire->new($cluster->node($old), replication => 'true', wal_sender_timeout => 0);
+		$deaf->send(PaxosKV::Wire::query('START_REPLICATION ' . $cluster->query($old, 'SELECT pg_current_wal_flush_lsn()')));
+		$deaf->await('W');
+		switch_wal($old);
+		$cluster->settle;
+		$cluster->transfer(next_of($old));
+		$cluster->wait_for('the restart', sub { $cluster->try($old, 'SELECT pg_is_in_recovery()')->{out} eq 't' });
+	});
+
 ends_cleanly('a stop', sub { $cluster->stop($_[0]); $cluster->primary; $cluster->start($_[0]) });
 
 ends_cleanly(

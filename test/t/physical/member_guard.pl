@@ -73,6 +73,13 @@ refuses_to_start($id, $guard, 'nor does a primary start with the mode off, even 
 $cluster->node($id)->adjust_conf('postgresql.auto.conf', 'paxoskv.physical', undef);
 $cluster->start($id);
 
+$id = insert();
+PaxosKV::Cluster::write_lines(file($id, 'postgresql.auto.conf'), "shared_preload_libraries = ''");
+$cluster->stop($id);
+refuses_to_start($id, $guard, 'nor after a configuration manager has overwritten postgresql.auto.conf');
+$cluster->node($id)->adjust_conf('postgresql.auto.conf', 'shared_preload_libraries', undef);
+$cluster->start($id);
+
 # ---------------------------------------------------------------- a backup is no member
 
 $id = insert();
@@ -84,6 +91,19 @@ $copy->append_conf('postgresql.conf', "shared_preload_libraries = ''\nmax_wal_se
 $copy->start;
 is($copy->safe_psql('postgres', 'SELECT count(*) FROM t'), $rows, 'a base backup of the primary runs without paxoskv');
 $copy->stop;
+
+($id) = $cluster->standbys;
+$cluster->stop($id);
+unlink file($id, 'promote');
+$cluster->node($id)->backup_fs_cold('files');
+$cluster->start($id);
+my $restored = PostgreSQL::Test::Cluster->new('restored');
+$restored->init_from_backup($cluster->node($id), 'files');
+$restored->append_conf('postgresql.conf', "restore_command = 'false'");
+$restored->set_recovery_mode;
+$restored->start;
+ok($restored->poll_query_until('postgres', 'SELECT NOT pg_is_in_recovery()'), 'a copy of all files can be restored with its own restore_command');
+$restored->stop;
 
 # ---------------------------------------------------------------- changes from outside
 
@@ -97,15 +117,29 @@ $id = $cluster->settle;
 $cluster->stop($id);
 unlink file($id, 'standby.signal') or die $!;
 run_outside($id, 'wal_log_hints = on', sub { $_[0]->safe_psql('postgres', 'DELETE FROM t') });
+append_to_file(file($id, 'standby.signal'), '');
 rejoins_on_order($id, qr/has been removed/, 'it has run as a plain primary');
 
 ($id) = $cluster->standbys;
 $cluster->stop($id);
-run_outside($id, 'wal_log_hints = on', sub { $_[0]->promote; $_[0]->safe_psql('postgres', 'DELETE FROM t') });
-append_to_file(file($id, 'standby.signal'), '');
+rename file($id, 'standby.signal'), file($id, 'aside') or die $!;
+run_outside($id, 'wal_log_hints = on', sub { $_[0]->safe_psql('postgres', 'DELETE FROM t') });
+rename file($id, 'aside'), file($id, 'standby.signal') or die $!;
+rejoins_on_order($id, qr/was a standby/, 'a standby has done so');
+
+($id) = $cluster->standbys;
+$cluster->stop($id);
+my $promote = sub {
+	$_[0]->promote;
+	$_[0]->safe_psql('postgres', 'DELETE FROM t');
+	$_[0]->stop;
+	$_[0]->set_standby_mode;
+	$_[0]->start;
+};
+run_outside($id, 'wal_log_hints = on', $promote);
 my $primary = insert();
 $cluster->start($id);
-ok($cluster->wait_for_log($id, qr/has data that is not the cluster's/), 'a node that was promoted by hand keeps its data, even if it has standby.signal again');
+ok($cluster->wait_for_log($id, qr/has data that is not the cluster's/), 'a node that was promoted by hand keeps its data, even if it is a standby again');
 $cluster->kill($primary);
 $cluster->start($primary);
 isnt($cluster->primary, $id, '... but does not win an election');

@@ -76,6 +76,37 @@ for my $way (qw(rewind clone))
 }
 unlink @files;
 
+# ---------------------------------------------------------------- records that copy a database
+
+{
+	$primary = $cluster->change('CREATE DATABASE moved; CREATE DATABASE pattern');
+	my ($crashed) = grep { $_ != 4 } $cluster->standbys;
+	my $change = sub {
+		my ($name, $tablespace) = @_;
+		my $now = $cluster->primary;
+		$cluster->query($now, "CREATE DATABASE $name TEMPLATE pattern STRATEGY file_copy; ALTER DATABASE moved SET TABLESPACE $tablespace");
+		return $cluster->query($now, "CREATE TABLE after_$name AS SELECT 1", database => 'pattern');
+	};
+	my $are_whole = sub {
+		my ($name, $what) = @_;
+		$cluster->is_everywhere('SELECT current_database()', 'moved', "a database that was moved survives $what", database => 'moved');
+		return $cluster->is_everywhere("SELECT to_regclass('after_$name')", '', "... and a copy lacks its template's later changes", database => $name);
+	};
+	$cluster->rejoins($crashed);
+	$change->('first', 'disk');
+	$cluster->settle;
+	$cluster->kill($crashed);
+	$cluster->start($crashed);
+	$are_whole->('first', "a standby's crash");
+	is($cluster->rejoins($crashed), '', '... without a clone');
+
+	$cluster->diverge('UPDATE big SET n = 0');
+	$change->('second', 'pg_default');
+	$cluster->node($primary)->launch;
+	$cluster->wait_for_log($primary, qr/has replaced the data directory/);
+	$are_whole->('second', 'a rewind');
+}
+
 # ---------------------------------------------------------------- data checksums
 
 $primary = $cluster->primary;

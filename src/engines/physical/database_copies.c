@@ -1,0 +1,99 @@
+/*
+ * database_copies.c - keeps replay from copying a database's files once their source has changed.
+ *
+ * The record of such a copy has no data.  PostgreSQL replays it by deleting the target and copying the source as it is then, which is
+ * right only the first time.  If the database was moved, a second replay leaves it empty.  The primary prevents that with a checkpoint after
+ * the copy, but a standby makes its restartpoint only later, and a rewind or clone begins with files that are ahead of its replay.
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
+#include "catalog/pg_control.h"
+#include "commands/dbcommands_xlog.h"
+#include "common/relpath.h"
+#include "postmaster/bgwriter.h"
+#include "storage/bufpage.h"
+#include "storage/fd.h"
+
+#include "engines/physical/data_files.h"
+#include "engines/physical/database_copies.h"
+#include "engines/physical/local_wal.h"
+#include "engines/physical/rejoin.h"
+
+static void (*next_database_redo)(XLogReaderState *record);
+static void (*next_xlog_redo)(XLogReaderState *record);
+/* The end of the last copy that no restartpoint has passed, or 0. */
+static XLogRecPtr copied_lsn = InvalidXLogRecPtr;
+
+static bool has_page_after(const char *path, XLogRecPtr lsn)
+{
+	int file = OpenTransientFile(path, O_RDONLY);
+	PGAlignedBlock page;
+	bool is_found = false;
+
+	if (file < 0)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not open file \"%s\": %m", path)));
+	while (!is_found && read(file, page.data, BLCKSZ) == BLCKSZ)
+		is_found = PageGetLSN((Page) page.data) > lsn;
+	(void) CloseTransientFile(file);
+	return is_found;
+}
+
+/* A move removes its source, which a backup may have caught halfway. */
+static bool has_source_changed(const xl_dbase_create_file_copy_rec *copy, XLogRecPtr lsn)
+{
+	char *source = GetDatabasePath(copy->src_db_id, copy->src_tablespace_id);
+	ListCell *cell;
+
+	if (!file_exists(source) ||
+		(copy->src_db_id == copy->db_id && local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr))
+		return true;
+	foreach (cell, file_names_in(source))
+		if (data_files_is_relation(lfirst(cell)) && has_page_after(file_join(source, lfirst(cell)), lsn))
+			return true;
+	return false;
+}
+
+static void redo_database(XLogReaderState *record)
+{
+	bool is_copy = (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_DBASE_CREATE_FILE_COPY;
+
+	if (is_copy && !reachedConsistency &&
+		has_source_changed((const xl_dbase_create_file_copy_rec *) XLogRecGetData(record), record->EndRecPtr))
+	{
+		rejoin_order_discard();
+		ereport(FATAL,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("paxoskv cannot replay the copy of a database, because its source has changed"),
+				 errdetail("The node will clone the primary.")));
+	}
+	next_database_redo(record);
+	if (is_copy)
+		copied_lsn = record->EndRecPtr;
+}
+
+/* The primary lets nobody change the source before this checkpoint has ended. */
+static void redo_checkpoint(XLogReaderState *record)
+{
+	uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
+
+	next_xlog_redo(record);
+	if (copied_lsn == InvalidXLogRecPtr ||
+		(kind != XLOG_CHECKPOINT_ONLINE && kind != XLOG_CHECKPOINT_SHUTDOWN) ||
+		((const CheckPoint *) XLogRecGetData(record))->redo < copied_lsn)
+		return;
+	copied_lsn = InvalidXLogRecPtr;
+	RequestCheckpoint(CHECKPOINT_FORCE | CHECKPOINT_IMMEDIATE | CHECKPOINT_WAIT);
+}
+
+void database_copies_wrap_redo(void)
+{
+	next_database_redo = RmgrTable[RM_DBASE_ID].rm_redo;
+	RmgrTable[RM_DBASE_ID].rm_redo = redo_database;
+	next_xlog_redo = RmgrTable[RM_XLOG_ID].rm_redo;
+	RmgrTable[RM_XLOG_ID].rm_redo = redo_checkpoint;
+}

@@ -1,0 +1,12 @@
+/*
+ * database_copies.h - makes the replay of CREATE DATABASE ... STRATEGY file_copy and ALTER DATABASE ... SET TABLESPACE safe (U33).
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_DATABASE_COPIES_H
+#define PAXOSKV_ENGINES_PHYSICAL_DATABASE_COPIES_H
+
+#include "postgres.h"
+
+/* In the postmaster. */
+extern void database_copies_wrap_redo(void);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_DATABASE_COPIES_H */
