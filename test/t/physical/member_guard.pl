@@ -99,7 +99,7 @@ $cluster->node($id)->backup_fs_cold('files');
 $cluster->start($id);
 my $restored = PostgreSQL::Test::Cluster->new('restored');
 $restored->init_from_backup($cluster->node($id), 'files');
-$restored->append_conf('postgresql.conf', "restore_command = 'false'");
+$restored->append_conf('postgresql.conf', "restore_command = 'false'\nwal_level = replica");
 $restored->set_recovery_mode;
 $restored->start;
 ok($restored->poll_query_until('postgres', 'SELECT NOT pg_is_in_recovery()'), 'a copy of all files can be restored with its own restore_command');
