@@ -33,6 +33,9 @@ $(BUILD)/%.o: %.c
 	@mkdir -p $(@D)
 	@$(CC) $(FLAGS) -Werror -MMD -MP $(CFLAGS) -c -o $@ $<
 
+# The scenarios take no time to run, but some to optimize.
+$(BUILD)/scenario%o: override CFLAGS += -O0
+
 check: $(BUILD)/sim
 	@$< 0 300
 	@$< scenario all

@@ -300,7 +300,7 @@ void run_primary(struct node *node)
 	release_commits(node);
 }
 
-/* A primary writes its shutdown checkpoint, and each sender then ends its stream once the standby has acknowledged that. */
+/* A primary completes its shutdown checkpoint, and each sender ends its stream once the standby has acknowledged that. */
 bool has_shut_down(struct node *node)
 {
 	struct server *server = &node->server;
@@ -326,5 +326,6 @@ bool has_shut_down(struct node *node)
 		if (standby->server.receiver == RECEIVER_STREAMING && standby->server.source == node &&
 			standby->server.upstream->connection != standby->server.connection)
 			standby->server.is_fencing = true;
-	return !has_senders || world.now_ms > server->stop_ms + world.timeout_ms;
+	return (!has_senders && node->data.checkpoint == node->data.written) ||
+		   world.now_ms > server->stop_ms + world.timeout_ms;
 }
