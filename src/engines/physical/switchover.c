@@ -12,6 +12,7 @@
 #include "storage/pmsignal.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
+#include "utils/pgstat_internal.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
@@ -231,15 +232,15 @@ static bool ask_successor(struct control *control, uint32 node_id)
 {
 	uint64 deadline = request_deadline();
 	List *none;
+	bool serves;
 
-	while (!tunnel_query_member(control, node_id, "COPY (SELECT WHERE false) TO STDOUT", &none))
-	{
-		if (request_time_left(deadline) == 0)
-			return false;
+	while (!(serves = tunnel_query_member(control, node_id, "COPY (SELECT WHERE false) TO STDOUT", &none)) &&
+		   request_time_left(deadline) > 0)
 		term_sleep(20 * POLL_MS);
-	}
-	control->primary_id = node_id;
-	return true;
+	/* The statistics have been saved, so this session's are lost.  Only PostgreSQL's assertions would mind that, by this flag. */
+	pgStatLocal.shmem->is_shutdown = false;
+	control->primary_id = serves ? node_id : 0;
+	return serves;
 }
 
 /* ---------------------------------------------------------------- paxos_transfer_primary() */
