@@ -109,6 +109,7 @@ $restored->stop;
 
 $id = $cluster->settle;
 $cluster->kill($_) for $cluster->ids;
+unlink file($id, 'postmaster.pid');
 system_or_bail('pg_resetwal', '--force', $cluster->node($id)->data_dir);
 $cluster->start(grep { $_ != $id } $cluster->ids);
 rejoins_on_order($id, qr/WAL has been reset/, 'pg_resetwal');
