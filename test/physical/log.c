@@ -67,6 +67,7 @@ void log_submit(struct node *node, const struct control_command *command)
 
 	node->server.origin.number++;
 	node->server.is_in_flight = true;
+	node->server.command_slot = 0;
 	entry->origin = node->server.origin;
 	entry->length = control_command_encode(command, entry->bytes);
 	if (is_stalled(node, STALL_SUBMIT))
@@ -131,6 +132,8 @@ static void append(const struct entry *proposal)
 	if (!entry->is_stale)
 		world.latest[id] = entry->origin;
 	fold_next(control);
+	if (id != 0 && !entry->is_stale && !is_after(node_of(id)->server.origin, entry->origin))
+		node_of(id)->server.command_slot = control->slot;
 	if (id != 0)
 		control_command_decode(&c, entry->bytes, entry->length);
 	if (c.kind == CONTROL_ANNOUNCE)
@@ -188,7 +191,6 @@ void log_follow(struct node *node)
 	struct server *server = &node->server;
 	struct control *control = &server->control;
 	const struct node *peer = &world.nodes[below(NODES)];
-	int place;
 
 	learn_config(node);
 	if (!proceeds(node, STALL_FOLD))
@@ -208,9 +210,7 @@ void log_follow(struct node *node)
 	if (below(200) == 0)
 		while (node->base.slot < control->durable_slot)
 			fold_next(&node->base);
-	place = control_place(control, node->id);
-	if (place >= 0 && !is_after(server->origin, (struct control_origin){0, control->nodes[place].session,
-																		control->nodes[place].number}))
+	if (server->command_slot != 0 && control->slot >= server->command_slot)
 		server->is_in_flight = false;
 }
 

@@ -236,6 +236,16 @@ static void time_failover(void)
 	await_write(control->term + (victim->id == control->primary_id), kills ? 3000 : 5000);
 }
 
+/* A sender whose standby has gone holds up a shutdown until it notices that. */
+static bool has_orphaned_sender(struct node *primary)
+{
+	EACH_SENDER (sender, &primary->server)
+		if (sender->standby != NULL && (sender->standby->server.connection != sender->connection ||
+										sender->standby->server.receiver != RECEIVER_STREAMING))
+			return true;
+	return false;
+}
+
 /* U23: an undisturbed transfer or stop takes one term and less than a timeout, and no node has to rewind or clone. */
 static void time_handover(void)
 {
@@ -244,6 +254,8 @@ static void time_handover(void)
 	uint32_t successor = control->config.members[below(control->config.n_members)].node_id;
 	uint64_t term = control->term + 1;
 
+	while (has_orphaned_sender(primary))
+		tick();
 	TRACE(primary, "hands over to node %u, or stops if that is itself", successor);
 	world.is_handing_over = true;
 	if (successor == primary->id)

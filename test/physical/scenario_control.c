@@ -100,6 +100,19 @@ static void joint_half(void)
 
 /* ---------------------------------------------------------------- reports */
 
+/* X3: an old copy of a report does not replace a newer one, whether it is of the same session or of an earlier one. */
+static void repeated_reports(void)
+{
+	const struct control_command older = {.kind = CONTROL_REPORT, .report.life = 1};
+	const struct control_command newer = {.kind = CONTROL_REPORT, .report.life = 2};
+
+	form(3, 3);
+	control_apply(control, (struct control_origin){1, 2, 5}, &newer);
+	control_apply(control, (struct control_origin){1, 2, 4}, &older);
+	control_apply(control, (struct control_origin){1, 1, 6}, &older);
+	EXPECT(control_has_report_of(control, 0, 2));
+}
+
 /* U13: only the life that has won the term renews it, and only when it says so. */
 static void false_renewals(void)
 {
@@ -247,10 +260,18 @@ static void pinning(void)
 	EXPECT(control->is_pinned && control->transfer.successor == 0);
 }
 
-const struct scenario control_scenarios[] = {SCENARIO(first_election), SCENARIO(ineligible_candidates),
-											 SCENARIO(stray_commands), SCENARIO(half_of_the_voters),
-											 SCENARIO(joint_majority), SCENARIO(joint_half),
-											 SCENARIO(false_renewals), SCENARIO(retention),
-											 SCENARIO(dropped_voters), SCENARIO(refused_announcements),
-											 SCENARIO(late_renewal),   SCENARIO(competing_requests),
-											 SCENARIO(pinning),        {0}};
+const struct scenario control_scenarios[] = {SCENARIO(first_election),
+											 SCENARIO(ineligible_candidates),
+											 SCENARIO(stray_commands),
+											 SCENARIO(half_of_the_voters),
+											 SCENARIO(joint_majority),
+											 SCENARIO(joint_half),
+											 SCENARIO(repeated_reports),
+											 SCENARIO(false_renewals),
+											 SCENARIO(retention),
+											 SCENARIO(dropped_voters),
+											 SCENARIO(refused_announcements),
+											 SCENARIO(late_renewal),
+											 SCENARIO(competing_requests),
+											 SCENARIO(pinning),
+											 {0}};

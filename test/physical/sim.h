@@ -88,6 +88,7 @@ struct server
 	struct term_pulses pulses;
 	struct control_origin origin; /* of its last command */
 	bool is_in_flight;
+	uint64_t command_slot;          /* of that command, or 0 until the log has it */
 	struct control_command request; /* an administrator's, if it has a kind */
 	uint64_t stop_ms;               /* from then on, a primary writes only its shutdown checkpoint */
 	bool has_last_checkpoint;
