@@ -11,7 +11,6 @@
 
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "access/xlogrecovery.h"
 #include "catalog/pg_control.h"
 #include "commands/dbcommands_xlog.h"
 #include "common/relpath.h"
@@ -49,8 +48,7 @@ static bool has_source_changed(const xl_dbase_create_file_copy_rec *copy, XLogRe
 	char *source = GetDatabasePath(copy->src_db_id, copy->src_tablespace_id);
 	ListCell *cell;
 
-	if (!file_exists(source) ||
-		(copy->src_db_id == copy->db_id && local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr))
+	if (!file_exists(source) || copy->src_db_id == copy->db_id)
 		return true;
 	foreach (cell, file_names_in(source))
 		if (data_files_is_relation(lfirst(cell)) && has_page_after(file_join(source, lfirst(cell)), lsn))
@@ -58,11 +56,15 @@ static bool has_source_changed(const xl_dbase_create_file_copy_rec *copy, XLogRe
 	return false;
 }
 
+/*
+ * Only the result of a rewind or clone may be given up, as after an interrupted rewind (U15).  After a crash, all nodes could come to the
+ * same verdict.  They then only repeat copies whose source is unchanged, or which were aborted.
+ */
 static void redo_database(XLogReaderState *record)
 {
 	bool is_copy = (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_DBASE_CREATE_FILE_COPY;
 
-	if (is_copy && !reachedConsistency &&
+	if (is_copy && local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr &&
 		has_source_changed((const xl_dbase_create_file_copy_rec *) XLogRecGetData(record), record->EndRecPtr))
 	{
 		rejoin_order_discard();
@@ -76,7 +78,7 @@ static void redo_database(XLogReaderState *record)
 		copied_lsn = record->EndRecPtr;
 }
 
-/* The primary lets nobody change the source before this checkpoint has ended. */
+/* A copy commits only after this checkpoint, and nobody can change its source until then. */
 static void redo_checkpoint(XLogReaderState *record)
 {
 	uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
@@ -86,8 +88,10 @@ static void redo_checkpoint(XLogReaderState *record)
 		(kind != XLOG_CHECKPOINT_ONLINE && kind != XLOG_CHECKPOINT_SHUTDOWN) ||
 		((const CheckPoint *) XLogRecGetData(record))->redo < copied_lsn)
 		return;
-	copied_lsn = InvalidXLogRecPtr;
 	RequestCheckpoint(CHECKPOINT_FORCE | CHECKPOINT_IMMEDIATE | CHECKPOINT_WAIT);
+	/* A server that is not consistent yet may have skipped the restartpoint. */
+	if (local_wal_control_file()->checkPointCopy.redo >= copied_lsn)
+		copied_lsn = InvalidXLogRecPtr;
 }
 
 void database_copies_wrap_redo(void)

@@ -151,6 +151,7 @@ void member_guard_remove(void)
 void member_guard_install(void)
 {
 	static bool is_installed = false;
+	const char *text;
 
 	/* A later call could undo "paxosctl leave". */
 	if (is_installed)
@@ -158,6 +159,9 @@ void member_guard_install(void)
 	is_installed = true;
 	if (!exists(MEMBER_FILE))
 		write_durably(MEMBER_FILE, GUARD_TEXT, WARNING);
+	/* ALTER SYSTEM may have run under version 0.6.0, or just before a crash. */
+	if ((text = read_automatic_file(makeStringInfo())) != NULL && strstr(text, COMMAND_START) != NULL)
+		member_guard_after_alter_system();
 	include_guard();
 }
 

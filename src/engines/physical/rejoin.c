@@ -94,6 +94,20 @@ static char *locate(char *row)
 	return location != NULL ? location : is_taken(path) ? NULL : path;
 }
 
+/* Replay keeps the link of a dropped tablespace if its directory is not empty, as when a later one has it and this is a second replay. */
+static void remove_other_links(const char *location, Oid tablespace)
+{
+	ListCell *cell;
+
+	foreach (cell, file_names_in(TABLESPACES))
+	{
+		const char *target = file_link_target(file_join(TABLESPACES, lfirst(cell)));
+
+		if (target != NULL && strcmp(target, location) == 0 && atooid(lfirst(cell)) != tablespace)
+			file_remove_tree(file_join(TABLESPACES, lfirst(cell)));
+	}
+}
+
 static void (*next_redo)(XLogReaderState *record);
 
 /* PostgreSQL would stop every standby that lacks the directory, and with them all commits.  One that is taken, it would share. */
@@ -105,10 +119,6 @@ static void redo_tablespace(XLogReaderState *record)
 	if ((XLogRecGetInfo(record) & ~XLR_INFO_MASK) != XLOG_TBLSPC_CREATE || location[0] != '/')
 	{
 		next_redo(record);
-		/* PostgreSQL keeps the link if the directory is not empty, as when a later tablespace has it and this is a second replay. */
-		if ((XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_TBLSPC_DROP)
-			(void) unlink(
-				psprintf(TABLESPACES "/%u", ((xl_tblspc_drop_rec *) XLogRecGetData(record))->ts_id));
 		return;
 	}
 	if ((location = locate(psprintf("%u %s", create->ts_id, location))) == NULL)
@@ -122,6 +132,7 @@ static void redo_tablespace(XLogReaderState *record)
 	/* The link comes first, or after a crash the directory would seem to be another server's. */
 	file_make_directory(location);
 	file_make_link(location, psprintf(TABLESPACES "/%u", create->ts_id));
+	remove_other_links(location, create->ts_id);
 	file_make_directory(file_join(location, TABLESPACE_VERSION_DIRECTORY));
 	fsync_fname(location, true);
 	fsync_fname(TABLESPACES, true);

@@ -107,6 +107,23 @@ unlink @files;
 	$are_whole->('second', 'a rewind');
 }
 
+# The copy fails in its second tablespace, so no checkpoint follows the record of the first.  An index is written to disk as it is built.
+{
+	$cluster->query($cluster->primary, 'CREATE TABLE far TABLESPACE disk AS SELECT 1 AS n', database => 'pattern');
+	$primary = $cluster->settle;
+	my $unreadable = data($primary) . '/' . $cluster->query($primary, "SELECT pg_relation_filepath('far')", database => 'pattern') . '.bak';
+	append_to_file($unreadable, '');
+	chmod 0, $unreadable;
+	is($cluster->try($primary, 'CREATE DATABASE aborted TEMPLATE pattern STRATEGY file_copy')->{state}, '42501', 'a copy is aborted');
+	unlink $unreadable;
+	$cluster->query($primary, 'CREATE TABLE near AS SELECT 1 AS n; CREATE INDEX ON near (n)', database => 'pattern');
+	$cluster->settle;
+	$cluster->rejoins($_), $cluster->kill($_) for $cluster->ids;
+	$cluster->start($cluster->ids);
+	$cluster->is_everywhere('TABLE near', 1, '... and all nodes crash after a change of its template', database => 'pattern');
+	unlike(join(' ', map { $cluster->rejoins($_) } $cluster->ids), qr/discard|clone/, '... which none takes for a reason to give up its data');
+}
+
 # ---------------------------------------------------------------- data checksums
 
 $primary = $cluster->primary;

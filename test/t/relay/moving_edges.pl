@@ -166,7 +166,9 @@ if (LOGICAL)
 my $show = q{SELECT (current_user, current_setting('app.tenant', true) IS NULL, string_agg(concat_ws(' ', name, setting, reset_val), ';'))
 	FROM pg_settings WHERE name !~ '^(application_name|tcp_)';
 	EXPLAIN SELECT FROM generate_series(1, 1000000) LIMIT 1};
-my $replace_reader = 'DROP ROLE IF EXISTS former_reader; REVOKE reader FROM tenant; ALTER ROLE reader RENAME TO former_reader; CREATE ROLE reader ROLE app, tenant';
+# In physical mode a session stays with the role that it has, and otherwise with its name.
+my $replace_reader = join ';', 'DROP ROLE IF EXISTS former_reader', PHYSICAL ? () : 'REVOKE reader FROM tenant',
+  'ALTER ROLE reader RENAME TO former_reader; CREATE ROLE reader ROLE app, tenant';
 
 # The server's values of the first settings are built in, come from its configuration file, or are set during the login.
 $cluster->transfer(1);
@@ -189,6 +191,8 @@ for my $case (
 	my ($pooled, $customized) = map { $cluster->wire(@login, application_name => $_) } $name, 'customized';
 	ask($customized, "SET work_mem = '7MB'");
 	my ($settings, $work_mem) = map { ask($pooled, $_) } $show, 'SHOW work_mem';
+	my $is_renamed = PHYSICAL && ($case->{change} // '') eq $replace_reader;
+	$settings =~ s/^\(reader,/(former_reader,/ if $is_renamed;
 	$cluster->transfer(2);
 	$cluster->configure(1, $case->{conf}) if $case->{conf};
 	$cluster->query(2, $case->{change} // 'ALTER ROLE tenant RESET ALL');
@@ -197,6 +201,7 @@ for my $case (
 	is(ask($pooled, $show), $settings, '... and the session keeps its settings');
 	is(ask($customized, 'SHOW work_mem; RESET work_mem; SHOW work_mem'), "7MB, $work_mem", '... and what RESET restores');
 	is($cluster->query(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$name'"), 1, '... and takes one connection slot');
+	$cluster->change('REVOKE former_reader FROM tenant') if $is_renamed;
 }
 
 # ---------------------------------------------------------------- sessions that have changed their identity
