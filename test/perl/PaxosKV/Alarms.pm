@@ -26,7 +26,7 @@ my @kinds = pairs(
 
 # A snapshot is no repair if the log shows that a user has asked for it, by a resync, a restore, an adoption or a recovery.  Each such line
 # announces one load, which may be interrupted and begin again.
-my $request = qr/(?:^\t|$logged(?:statement:|execute) ).*\bSELECT \S*paxos_resync\(\)|${logged}paxoskv .* (?:is being restored|have to be copied) from /;
+my $request = qr/(?:^\t|$logged(?:statement:|execute) ).*\bSELECT \S*paxos_resync\(\)|${logged}paxoskv .* (?:is being restored|have to be copied) from |DETAIL:  Reason: a backup is being restored/;
 my $attempt = qr/is requesting a snapshot|the loading of a snapshot was interrupted/;
 
 sub is_kind { my ($name) = @_; return scalar grep { $_->key eq $name } @kinds; }
@@ -44,7 +44,7 @@ sub read_from
 		if ($line !~ /\n/) { seek $handle, -length $line, 1; last; }
 		if ($last && $line =~ /^\t|(?:DETAIL|CONTEXT):  /) { $last->{text} .= $line; next; }
 		$last = undef;
-		if ($line =~ /paxos_resync| from / && $line =~ $request) { $$is_requested = 1; next; }
+		if ($line =~ /paxos_resync| from |Reason: / && $line =~ $request) { $$is_requested = 1; next; }
 		next if $$is_requested && $line =~ $attempt;
 		if ($$is_requested && $line =~ /paxoskv has loaded the rows/) { $$is_requested = 0; next; }
 		my ($kind) = grep { $line =~ $_->value } @kinds;
