@@ -22,6 +22,7 @@
 #include "engines/physical/senders.h"
 #include "engines/physical/statements.h"
 #include "engines/physical/switchover.h"
+#include "engines/physical/tablespaces.h"
 #include "store/shared/settings.h"
 
 /* ---------------------------------------------------------------- the store */
@@ -57,7 +58,7 @@ static void start_server(void)
 	postmaster_start();
 	receiver_install();
 	physical_wrap_redo();
-	rejoin_wrap_redo();
+	tablespaces_wrap_redo();
 	data_files_wrap_redo();
 	database_copies_wrap_redo();
 	physical_watch_slots();

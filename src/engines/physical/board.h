@@ -21,6 +21,7 @@
  *	 node_file.c		what a node remembers about its own data
  *	 rejoin.c			rewinds the data directory, or replaces it with a clone
  *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
+ *	 tablespaces.c		keeps the links in pg_tblspc in line with the cluster's tablespaces
  *	 database_copies.c	keeps replay from copying a database whose source has changed
  *	 tunnel.c			runs pg_rewind and pg_basebackup against the primary, with the cluster's credentials
  */

@@ -33,11 +33,14 @@ static bool has_page_after(const char *path, XLogRecPtr lsn)
 	int file = OpenTransientFile(path, O_RDONLY);
 	PGAlignedBlock page;
 	bool is_found = false;
+	ssize_t length = 0;
 
 	if (file < 0)
 		ereport(FATAL, (errcode_for_file_access(), errmsg("could not open file \"%s\": %m", path)));
-	while (!is_found && read(file, page.data, BLCKSZ) == BLCKSZ)
+	while (!is_found && (length = read(file, page.data, BLCKSZ)) == BLCKSZ)
 		is_found = PageGetLSN((Page) page.data) > lsn;
+	if (length < 0)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not read file \"%s\": %m", path)));
 	(void) CloseTransientFile(file);
 	return is_found;
 }
@@ -57,8 +60,9 @@ static bool has_source_changed(const xl_dbase_create_file_copy_rec *copy, XLogRe
 }
 
 /*
- * Only the result of a rewind or clone may be given up, as after an interrupted rewind (U15).  After a crash, all nodes could come to the
- * same verdict.  They then only repeat copies whose source is unchanged, or which were aborted.
+ * A node discards its data only while it recovers from a rewind or clone, when it could also have lost the data to an interruption (U15).
+ * It must not do so after a crash, because all nodes could then come to the same verdict.  Nor does it need to: thanks to the restartpoint
+ * below, crash recovery repeats only copies whose source is unchanged, or which were aborted.
  */
 static void redo_database(XLogReaderState *record)
 {

@@ -30,10 +30,10 @@
 #define GUARD_TEXT                                                                                           \
 	"# Written by paxoskv, and removed by \"paxosctl leave\".\n" COMMAND_START                               \
 	" this server is a member of a cluster in physical mode, and cannot run without it. Put paxoskv back "   \
-	"into shared_preload_libraries, and turn paxoskv.physical on; check postgresql.auto.conf too. If this "  \
-	"is "                                                                                                    \
-	"only a copy of a member, delete the file " MEMBER_FILE ".\" >&2; exit 126'\n"
+	"into shared_preload_libraries, and turn paxoskv.physical on; check postgresql.auto.conf too. "          \
+	"If this is only a copy of a member, delete the file " MEMBER_FILE ".\" >&2; exit 126'\n"
 
+/* Unlike file_exists(), this never fails, because the periodic repair must not end its worker on a faulty disk. */
 static bool exists(const char *path)
 {
 	return access(path, F_OK) == 0;

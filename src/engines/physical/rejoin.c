@@ -12,13 +12,11 @@
 
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "commands/tablespace.h"
 #include "common/controldata_utils.h"
 #include "common/file_perm.h"
 #include "common/relpath.h"
 #include "common/string.h"
 #include "miscadmin.h"
-#include "nodes/value.h"
 #include "storage/fd.h"
 
 #include "pg_compat.h"
@@ -26,6 +24,7 @@
 #include "engines/physical/local_wal.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/rejoin.h"
+#include "engines/physical/tablespaces.h"
 #include "engines/physical/tunnel.h"
 #include "store/shared/settings.h"
 #include "store/shared/vitals.h"
@@ -34,7 +33,6 @@
 /* pg_wal and each tablespace can be on a file system of its own, so they have their stages inside them. */
 #define INNER_STAGE "pgsql_tmp_stage"
 #define WAL_STAGE XLOGDIR "/" INNER_STAGE
-#define TABLESPACES "pg_tblspc"
 #define SLOT "pg_replslot/" SLOT_NAME
 #define SAVED_SLOT NODE_DIRECTORY "/slot"
 #define REWIND_ATTEMPTS 3
@@ -61,87 +59,22 @@ static void sync_directories(void)
 
 /* ---------------------------------------------------------------- tablespaces */
 
-/* Whether another server keeps a tablespace in that directory, as when several nodes share a machine. */
-static bool is_taken(const char *location)
-{
-	ListCell *cell;
-
-	foreach (cell, file_names_in(TABLESPACES))
-	{
-		const char *ours = file_link_target(file_join(TABLESPACES, lfirst(cell)));
-
-		if (ours != NULL && strcmp(ours, location) == 0)
-			return false;
-	}
-	return file_exists(file_join(location, TABLESPACE_VERSION_DIRECTORY));
-}
-
-/* Returns the primary's tablespaces as "OID path". */
+/*
+ * Returns the primary's tablespaces as "OID path".  Like pg_basebackup, this goes by the links instead of the catalog, which
+ * lacks those of a CREATE TABLESPACE that was aborted or has yet to commit.
+ */
 static bool list_tablespaces(const struct control *control, List **rows)
 {
 	return tunnel_query(control,
-						"SELECT concat(oid, ' ', path) "
-						"FROM pg_tablespace, pg_tablespace_location(oid) AS path WHERE path LIKE '/%'",
+						"SELECT concat(link, ' ', path) FROM pg_ls_dir('" TABLESPACES "') AS link, "
+						"pg_tablespace_location(substring(link FROM '^[0-9]{1,10}$')::oid) AS path "
+						"WHERE path LIKE '/%'",
 						rows);
 }
 
-/* Returns where this node keeps one of those, or NULL if it has no place for it.  One that it has already stays where it is. */
-static char *locate(char *row)
+static char *locate(const char *row)
 {
-	char *location = file_link_target(psprintf(TABLESPACES "/%u", atooid(row)));
-	char *path = strchr(row, ' ') + 1;
-
-	return location != NULL ? location : is_taken(path) ? NULL : path;
-}
-
-/* Replay keeps the link of a dropped tablespace if its directory is not empty, as when a later one has it and this is a second replay. */
-static void remove_other_links(const char *location, Oid tablespace)
-{
-	ListCell *cell;
-
-	foreach (cell, file_names_in(TABLESPACES))
-	{
-		const char *target = file_link_target(file_join(TABLESPACES, lfirst(cell)));
-
-		if (target != NULL && strcmp(target, location) == 0 && atooid(lfirst(cell)) != tablespace)
-			file_remove_tree(file_join(TABLESPACES, lfirst(cell)));
-	}
-}
-
-static void (*next_redo)(XLogReaderState *record);
-
-/* PostgreSQL would stop every standby that lacks the directory, and with them all commits.  One that is taken, it would share. */
-static void redo_tablespace(XLogReaderState *record)
-{
-	xl_tblspc_create_rec *create = (xl_tblspc_create_rec *) XLogRecGetData(record);
-	char *location = create->ts_path;
-
-	if ((XLogRecGetInfo(record) & ~XLR_INFO_MASK) != XLOG_TBLSPC_CREATE || location[0] != '/')
-	{
-		next_redo(record);
-		return;
-	}
-	if ((location = locate(psprintf("%u %s", create->ts_id, location))) == NULL)
-	{
-		location = psprintf("%s.node%d", create->ts_path, paxoskv_node_id);
-		ereport(
-			LOG,
-			(errmsg("paxoskv is creating a tablespace in \"%s\", because another server uses its directory",
-					location)));
-	}
-	/* The link comes first, or after a crash the directory would seem to be another server's. */
-	file_make_directory(location);
-	file_make_link(location, psprintf(TABLESPACES "/%u", create->ts_id));
-	remove_other_links(location, create->ts_id);
-	file_make_directory(file_join(location, TABLESPACE_VERSION_DIRECTORY));
-	fsync_fname(location, true);
-	fsync_fname(TABLESPACES, true);
-}
-
-void rejoin_wrap_redo(void)
-{
-	next_redo = RmgrTable[RM_TBLSPC_ID].rm_redo;
-	RmgrTable[RM_TBLSPC_ID].rm_redo = redo_tablespace;
+	return tablespace_locate(atooid(row), strchr(row, ' ') + 1);
 }
 
 /* ---------------------------------------------------------------- phases */
@@ -405,23 +338,6 @@ static bool refuse_rewind(const char *reason)
 	return false;
 }
 
-static bool has_shared_tablespace(void)
-{
-	List *locations = NIL;
-	ListCell *cell;
-
-	foreach (cell, file_names_in(TABLESPACES))
-	{
-		char *location = file_link_target(file_join(TABLESPACES, lfirst(cell)));
-
-		if (location != NULL && list_member(locations, makeString(location)))
-			return true;
-		if (location != NULL)
-			locations = lappend(locations, makeString(location));
-	}
-	return false;
-}
-
 /* U33: pg_rewind would succeed in these cases, but leave wrong data.  This also returns false if the primary does not answer. */
 static bool is_rewind_safe(const struct control *control, const ControlFileData *file)
 {
@@ -435,7 +351,7 @@ static bool is_rewind_safe(const struct control *control, const ControlFileData 
 					  &history))
 		return false;
 	/* It would delete the files of one through the link of the other. */
-	if (has_shared_tablespace())
+	if (tablespaces_share_directory())
 		return refuse_rewind("Two tablespaces have the same directory.");
 	/* It copies the primary's pg_control, but not all pages. */
 	if (strtoul(linitial(checksums), NULL, 10) != file->data_checksum_version)

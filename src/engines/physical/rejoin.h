@@ -12,9 +12,6 @@
 /* The replication slot that keeps WAL for the other members (U19).  It is the only one that outlasts a rewind. */
 #define SLOT_NAME "paxoskv"
 
-/* In the postmaster: makes replay choose the directories of new tablespaces as a rejoin does. */
-extern void rejoin_wrap_redo(void);
-
 /* U29: in the postmaster, deletes the log and all else that has made this server a node.  Its data stays. */
 extern void rejoin_forget_cluster(void);
 

@@ -27,6 +27,7 @@
 #include "engines/physical/board.h"
 #include "engines/physical/local_wal.h"
 #include "engines/physical/senders.h"
+#include "engines/physical/tablespaces.h"
 #include "engines/physical/timelines.h"
 #include "serving/guard/relay_role.h"
 #include "serving/relay/dial.h"
@@ -321,6 +322,8 @@ void paxoskv_role_keeper_main(Datum argument)
 	worker_start(NULL);
 	worker_begin_transaction("maintaining the relay role");
 	relay_role_maintain();
+	/* This worker runs after every promotion, and so before any rewind. */
+	tablespaces_drop_aborted();
 	worker_end_transaction();
 }
 

@@ -76,6 +76,37 @@ for my $way (qw(rewind clone))
 }
 unlink @files;
 
+# ---------------------------------------------------------------- links without a tablespace
+
+{
+	$primary = $cluster->primary;
+	my ($stale) = grep { $_ != 4 } $cluster->standbys;
+	my $path = $cluster->node($primary)->basedir . '/dropped';
+	make_path($path);
+	$cluster->change("CREATE TABLESPACE dropped LOCATION '$path'; CREATE TABLE gone TABLESPACE dropped AS SELECT 1 AS n");
+	my $file = data($stale) . '/' . $cluster->query($primary, "SELECT pg_relation_filepath('gone')");
+	my ($link) = $file =~ m{(.*/pg_tblspc/\d+)};
+	my $own_path = readlink $link;
+	append_to_file("${file}0", '');
+	$cluster->change('DROP TABLE gone; DROP TABLESPACE dropped');
+	ok(!-l $link, 'replay drops a tablespace that has a stale file');
+	$cluster->transfer($stale);
+	ok($cluster->try($stale, "CREATE TABLESPACE aborted LOCATION '$own_path'")->{ok}, '... so its directory can be used again');
+
+	# The same state results if the primary fails between the record of CREATE TABLESPACE and its commit.
+	$cluster->change("DELETE FROM pg_tablespace WHERE spcname = 'aborted'");
+	$cluster->rejoins($primary);
+	$cluster->permit_replacing($primary);
+	$cluster->wait_for_log($primary, qr/has replaced the data directory|pg_basebackup: error/);
+	is($cluster->rejoins($primary), 'clone', 'a node clones a primary that has the link of an aborted tablespace');
+	$cluster->diverge('UPDATE big SET n = 0');
+	$cluster->rejoins($stale);
+	$cluster->start($stale);
+	$cluster->is_everywhere('TABLE big', 1, '... and another rejoins it');
+	is($cluster->rejoins($stale), 'rewind', '... by a rewind');
+	$cluster->is_everywhere("SELECT count(*) FROM pg_ls_dir('pg_tblspc')", 1, '... because the new primary has removed the link everywhere');
+}
+
 # ---------------------------------------------------------------- records that copy a database
 
 {
