@@ -38,6 +38,7 @@
 #include "store/leases/lease.h"
 #include "store/planner/planner.h"
 #include "serving/guard/guard_setting.h"
+#include "serving/relay/prober.h"
 #include "serving/relay/relay.h"
 #include "serving/session/effects.h"
 #include "serving/session/process_ids.h"
@@ -102,6 +103,7 @@ static void on_authentication(Port *port, int status)
 {
 	if (next_authentication != NULL)
 		next_authentication(port, status);
+	prober_note_client(port);
 	if (status == STATUS_ERROR)
 		relay_client_rejected(port);
 	if (status != STATUS_OK)

@@ -170,6 +170,20 @@ static void cut_off_standbys(void)
 	EXPECT(step() == ACTION_END_TERM);
 }
 
+/* U35: it stays if the others could not follow each other either. */
+static void inaccessible_standbys(void)
+{
+	serve(3);
+	standbys_report(REPORT_IS_CUT_OFF);
+	facts.inaccessible = 0x06;
+	EXPECT(step_after(2 * TIMEOUT_MS) == ACTION_NONE);
+	facts.inaccessible = 0x03;
+	vote(2, 0, END_LSN);
+	EXPECT(step() == ACTION_NONE);
+	vote(2, REPORT_IS_CUT_OFF, END_LSN);
+	EXPECT(step() == ACTION_END_TERM);
+}
+
 /* A primary with a failing disk resigns if the others are ready.  Its last commits get a moment, and no checkpoint follows. */
 static void unfit_primary(void)
 {
@@ -295,6 +309,7 @@ const struct scenario primary_scenarios[] = {SCENARIO(deposed_while_promoting),
 											 SCENARIO(changing_voters),
 											 SCENARIO(shrinking_size),
 											 SCENARIO(cut_off_standbys),
+											 SCENARIO(inaccessible_standbys),
 											 SCENARIO(unfit_primary),
 											 SCENARIO(relief),
 											 SCENARIO(handover),

@@ -102,6 +102,19 @@ static uint64_t claim_delay_ms(void)
 	return delay_ms;
 }
 
+/* U35: a candidate that the others could not follow lets any other go first. */
+static void inaccessible_candidate(void)
+{
+	start_in_vacant_term();
+	facts.live = 0x03;
+	facts.inaccessible = 0x02;
+	EXPECT(claim_delay_ms() == 2 * TIMEOUT_MS);
+	start_in_vacant_term();
+	facts.live = 0x03;
+	facts.inaccessible = 0x01;
+	EXPECT(claim_delay_ms() == 0);
+}
+
 /* U5: a candidate waits briefly for a live voter that might be ahead of it.  One that is stopping never claims. */
 static void rivals(void)
 {
@@ -392,6 +405,7 @@ const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(candidacy),
 											 SCENARIO(urgent_votes),
 											 SCENARIO(rivals),
+											 SCENARIO(inaccessible_candidate),
 											 SCENARIO(successor_first),
 											 SCENARIO(newcomer_waits),
 											 SCENARIO(quorum_returns),

@@ -432,6 +432,16 @@ static struct state_message full_state(void)
 	m.details.uptime_s = UINT64_MAX;
 	memset(m.details.idle_slot, 's', sizeof(m.details.idle_slot) - 1);
 	memset(m.details.replay_error, 'e', sizeof(m.details.replay_error) - 1);
+	m.details.reload_mark = UINT64_MAX - 2;
+	for (uint32_t i = 0; i < STATE_LOGINS_MAX; i++)
+	{
+		struct login_result *login = &m.details.logins[i];
+
+		*login =
+			(struct login_result){UINT32_MAX - i, LOGIN_FAILED, UINT64_MAX - i, LOGIN_TO_RELAY, true, "", ""};
+		memset(login->reason, 'r', sizeof(login->reason) - 1);
+		memset(login->hint, 'h', sizeof(login->hint) - 1);
+	}
 	memset(m.configuration, 'c', sizeof(m.configuration) - 1);
 	m.log.first_slot = UINT64_MAX / 2, m.log.n = LOG_HASHES_MAX;
 	for (uint64_t i = 0; i < LOG_HASHES_MAX; i++)

@@ -19,6 +19,7 @@
 
 #include "base/host_port.h"
 #include "pg_compat.h"
+#include "engines/physical/access.h"
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
 #include "serving/term/succession.h"
@@ -26,6 +27,7 @@
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
+#include "store/shared/storage_faults.h"
 
 #define ARCHIVE_STATUS XLOGDIR "/archive_status"
 #define ARCHIVE_CHECK_MS 1000
@@ -80,7 +82,9 @@ static uint32 measure_standby(uint64 *lag_ms)
 	streams = physical_board->receiver.is_streaming && timeline == control->term && place >= 0;
 	SpinLockRelease(&physical_board->receiver.mutex);
 	*lag_ms = measure_lag(primary_lsn(control), replayed);
-	has_caught_up = streams && (has_caught_up || control_has_flag(control, place, REPORT_IS_READY));
+	/* A node with failing storage never reports that it is ready. */
+	has_caught_up = streams && (has_caught_up || control_has_flag(control, place, REPORT_IS_READY) ||
+								(storage_is_failing() && replayed >= primary_lsn(control)));
 	if (streams)
 		return has_caught_up ? VITAL_STREAMS : VITAL_STREAMS | VITAL_CATCHES_UP;
 	return pg_atomic_read_u32(&physical_board->is_cloning) != 0 ? VITAL_CLONES : 0;
@@ -128,7 +132,7 @@ static bool archiving_fails(TimestampTz promoted_at)
 /* This worker holds the node's own slot, so that is active.  A synchronized copy follows its original. */
 static void find_idle_slot(void)
 {
-	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : InvalidXLogRecPtr;
+	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetFlushRecPtr(NULL);
 	NameData name = {{0}};
 
 	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
@@ -178,6 +182,7 @@ void condition_measure(void)
 	}
 	else if (archiving_fails(Max(promoted_at, PgStartTime)))
 		vitals |= VITAL_ARCHIVING_FAILS;
+	vitals |= access_own_vitals(physical_read_control());
 	find_idle_slot();
 	pg_atomic_write_u32(&board->physical, vitals);
 	pg_atomic_write_u64(&board->replay_lag_ms, lag_ms);
@@ -227,12 +232,16 @@ WalMember condition_of_member(uint32 node_id, uint32 vitals)
 	if (place < 0)
 		return (WalMember){.state = vitals != 0 ? MEMBER_WAITING : MEMBER_DOWN};
 	node = &control->nodes[place];
-	return (WalMember){.state = state_of(control, place, vitals),
-					   .votes = ((control->voters.places & control->next_voters.places) >> place & 1) != 0 &&
-								!succession_is_unwanted(node_id),
-					   .has_position = end != 0 && node->floor.lsn != 0 && node->report.keep_lsn != 0,
-					   .lag_bytes = end - Min(end, node->report.position.lsn != 0 ? node->report.position.lsn
-																				  : node->floor.lsn),
-					   .retained_bytes = end - Min(end, node->report.keep_lsn),
-					   .sql_address = node->report.address};
+	return (WalMember){
+		.state = state_of(control, place, vitals),
+		.votes = ((control->voters.places & control->next_voters.places) >> place & 1) != 0 &&
+				 !succession_is_unwanted(node_id),
+		.has_position = end != 0 && node->floor.lsn != 0 && node->report.keep_lsn != 0,
+		.lag_bytes =
+			end - Min(end, node->report.position.lsn != 0 ? node->report.position.lsn : node->floor.lsn),
+		.retained_bytes = end - Min(end, node->report.keep_lsn),
+		.sql_address = node->report.address,
+		.login_obstacle = node_id != control->primary_id
+							  ? access_obstacle(control, physical_live_places(control), node_id)
+							  : NULL};
 }

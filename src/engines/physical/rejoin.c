@@ -27,6 +27,7 @@
 #include "engines/physical/tablespaces.h"
 #include "engines/physical/tunnel.h"
 #include "store/shared/settings.h"
+#include "store/shared/storage_faults.h"
 #include "store/shared/vitals.h"
 
 #define STAGE NODE_DIRECTORY "/stage"
@@ -498,6 +499,7 @@ static RejoinPhase make_room_for_clone(void)
 	remove_data();
 	file_remove_tree(TABLESPACES);
 	file_remove_tree(REPLACE_SIGNAL_FILE);
+	file_remove_tree(STORAGE_FAULT_FILE);
 	node_file->is_disowned = node_file->cannot_rewind = false;
 	ereport(LOG, (errmsg("paxoskv has replaced the data directory with a clone")));
 	return REJOIN_MOVING;

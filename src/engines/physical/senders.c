@@ -270,7 +270,7 @@ static bool is_primary_of(uint32 node_id, uint64 term)
 	return board_read_term(&known) == node_id && known == term;
 }
 
-void senders_admit(Port *port, uint32 node_id, const char *request)
+static void check_request(uint32 node_id, const char *request)
 {
 	uint64 deadline = request_deadline();
 	char store[STORE_DIGITS + 1];
@@ -299,6 +299,13 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 		while (!try_take_entry(term, node_id))
 			pause_or_refuse(term, deadline);
 	}
+}
+
+/* U34: a test login skips only what depends on this node being the primary. */
+void senders_admit(Port *port, uint32 node_id, const char *request)
+{
+	if (strcmp(request, PROBE_REQUEST) != 0)
+		check_request(node_id, request);
 	override_settings();
 	(void) builtin_replace("pg_stat_file", stat_own_file);
 	am_db_walsender = false;

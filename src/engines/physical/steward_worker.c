@@ -20,6 +20,7 @@
 #include "replication/walreceiver.h"
 #include "storage/ipc.h"
 
+#include "engines/physical/access.h"
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 #include "engines/physical/member_guard.h"
@@ -152,6 +153,9 @@ static void describe_standby(StewardWorker *worker)
 		node_file->cannot_rewind = false;
 		node_file->n_rewinds = 0;
 	}
+	/* A damaged page does not endanger a rewind, and the node is of more use to the cluster if it streams. */
+	if (facts->verdict == VERDICT_DIVERGED && storage_is_only_damaged())
+		facts->is_unfit = pg_atomic_read_u32(&physical_board->is_disk_full) != 0;
 	facts->has_just_rewound = facts->now_ms < worker->rewind_due_ms;
 }
 
@@ -192,18 +196,20 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 {
 	struct steward_facts *facts = &worker->facts;
 
-	*facts = (struct steward_facts){.control = control,
-									.now_ms = boot_clock_ms(),
-									.node_id = (uint32) paxoskv_node_id,
-									.life = physical_board->life,
-									.timeout_ms = (uint32) paxoskv_primary_timeout,
-									.address = term_own_sql_address(),
-									.live = physical_live_places(control),
-									.is_unfit = pg_atomic_read_u32(&physical_board->is_disk_full) != 0 ||
-												storage_is_failing(),
-									.is_stopping = worker->stopping_ms != 0,
-									.is_in_recovery = RecoveryInProgress(),
-									.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
+	*facts = (struct steward_facts){
+		.control = control,
+		.now_ms = boot_clock_ms(),
+		.node_id = (uint32) paxoskv_node_id,
+		.life = physical_board->life,
+		.timeout_ms = (uint32) paxoskv_primary_timeout,
+		.address = term_own_sql_address(),
+		.live = physical_live_places(control),
+		.is_unfit = pg_atomic_read_u32(&physical_board->is_disk_full) != 0 ||
+					(RecoveryInProgress() ? storage_is_failing() : storage_demands_handover()),
+		.is_stopping = worker->stopping_ms != 0,
+		.is_in_recovery = RecoveryInProgress(),
+		.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
+	facts->inaccessible = access_inaccessible_places(control, facts->live);
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	facts->has_quorum = paxos_shared->status.quorum;
 	LWLockRelease(paxos_shared->status_lock);

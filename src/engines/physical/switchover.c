@@ -17,6 +17,7 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
+#include "engines/physical/access.h"
 #include "engines/physical/board.h"
 #include "engines/physical/switchover.h"
 #include "engines/physical/tunnel.h"
@@ -55,8 +56,9 @@ static const char *find_obstacle(const struct control *control, uint32 live, uin
 		return NULL;
 	if (succession_is_unwanted(node_id))
 		return "It is leaving the cluster or becoming a replica.";
-	return control_has_flag(control, place, REPORT_IS_READY) ? NULL
-															 : "It has not caught up with the primary.";
+	if (!control_has_flag(control, place, REPORT_IS_READY))
+		return "It has not caught up with the primary.";
+	return access_obstacle(control, live, node_id);
 }
 
 static bool outranks(uint32 node_id, uint32 other_id)
@@ -103,7 +105,8 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 			(best == 0 || outranks(node_id, best)))
 			best = node_id;
 	}
-	if (succession_is_unwanted(facts->node_id))
+	/* U35: unlike a resignation, a transfer ensures that the node which the others can follow wins. */
+	if (succession_is_unwanted(facts->node_id) || access_is_primary_closed(control, facts->live))
 		return (struct control_transfer){best, CAUSE_LEAVING};
 	if (has_proven_stable(facts, best) && heeds_preferences && outranks(best, facts->node_id))
 		return (struct control_transfer){best, CAUSE_PREFERENCE};

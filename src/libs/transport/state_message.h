@@ -22,6 +22,40 @@ enum table_support
 
 #define STATE_CONFIGURATION_MAX 6144
 
+#define STATE_LOGINS_MAX PAXOS_MAX_MEMBERS
+
+/* The numbers of both enums are part of the wire format.  All outcomes after LOGIN_WORKS are failures, including unknown ones. */
+enum login_outcome
+{
+	LOGIN_EXEMPT = 0, /* the first two are never sent */
+	LOGIN_PENDING = 1,
+	LOGIN_WORKS = 2,
+	LOGIN_REJECTED = 3,   /* by pg_hba.conf, or for its credentials */
+	LOGIN_UNANSWERED = 4, /* the server has not sent a single byte */
+	LOGIN_FULL = 5,       /* it has no free connection slot or WAL sender */
+	LOGIN_FAILED = 6      /* it has answered, and then failed or taken too long */
+};
+
+enum login_purpose
+{
+	LOGIN_TO_STREAM = 1,
+	LOGIN_TO_REWIND = 2,
+	LOGIN_TO_RELAY = 3
+};
+
+/* U34: how the sender's last test logins at another node have ended. */
+struct login_result
+{
+	uint32_t node_id;     /* 0 if the entry is unused */
+	uint32_t outcome;     /* enum login_outcome */
+	uint64_t reload_mark; /* that node's, when the test began */
+	/* The rest describe the first login that has failed. */
+	uint32_t purpose;    /* enum login_purpose */
+	uint32_t is_lasting; /* it has failed in this way for long enough to replace a primary */
+	char reason[320];
+	char hint[256];
+};
+
 /* For paxos_health().  All zero from version 0.5.0. */
 struct state_details
 {
@@ -36,8 +70,10 @@ struct state_details
 	uint64_t wal_limit; /* how many bytes of WAL it would retain for other members */
 	uint64_t replay_lag_ms;
 	char replay_error[256];
-	char idle_slot[64];    /* on a standby, an inactive replication slot that retains much WAL */
+	char idle_slot[64];    /* an inactive replication slot that retains much WAL */
 	uint32_t catalog_xmin; /* U31: what a standby's slots need, or what the primary holds for them */
+	uint64_t reload_mark;  /* changes with each start and reload */
+	struct login_result logins[STATE_LOGINS_MAX];
 };
 
 struct state_message

@@ -51,6 +51,34 @@ static void put_vitals(Paxoskv__State *to, const struct state_message *message)
 	to->catalog_xmin = message->details.catalog_xmin;
 }
 
+struct login_parts
+{
+	Paxoskv__Login logins[STATE_LOGINS_MAX];
+	Paxoskv__Login *list[STATE_LOGINS_MAX];
+};
+
+static void put_logins(Paxoskv__State *to, struct login_parts *parts, const struct state_details *details)
+{
+	to->reload_mark = details->reload_mark;
+	to->logins = parts->list;
+	for (const struct login_result *from = details->logins; from < details->logins + STATE_LOGINS_MAX; from++)
+	{
+		Paxoskv__Login *login = &parts->logins[to->n_logins];
+
+		if (from->node_id == 0)
+			continue;
+		paxoskv__login__init(login);
+		login->node_id = from->node_id;
+		login->outcome = from->outcome;
+		login->reload_mark = from->reload_mark;
+		login->purpose = from->purpose;
+		login->is_lasting = from->is_lasting != 0;
+		login->reason = (char *) from->reason;
+		login->hint = (char *) from->hint;
+		parts->list[to->n_logins++] = login;
+	}
+}
+
 bool wire_encode_state(const struct state_message *message, const struct paxos_id *cluster_id,
 					   struct wire_encoded *out)
 {
@@ -58,6 +86,7 @@ bool wire_encode_state(const struct state_message *message, const struct paxos_i
 	Paxoskv__StatePoint *list[STATE_POINTS_MAX];
 	Paxoskv__StateRecount recount = PAXOSKV__STATE_RECOUNT__INIT;
 	Paxoskv__State to = PAXOSKV__STATE__INIT;
+	struct login_parts logins;
 
 	to.from = message->from;
 	to.to = message->to;
@@ -95,6 +124,7 @@ bool wire_encode_state(const struct state_message *message, const struct paxos_i
 	to.stopped = message->stopped;
 	to.recoveries = message->recoveries;
 	put_vitals(&to, message);
+	put_logins(&to, &logins, &message->details);
 	if (!wire_put_fixed(out, WIRE_STATE, 0, paxoskv__state__get_packed_size(&to)))
 		return false;
 	paxoskv__state__pack(&to, out->head + WIRE_FIXED_BYTES);
@@ -180,6 +210,24 @@ static void get_vitals(struct state_message *m, const Paxoskv__State *from)
 	m->details.catalog_xmin = from->catalog_xmin;
 }
 
+static void get_logins(struct state_details *details, const Paxoskv__State *from)
+{
+	details->reload_mark = from->reload_mark;
+	for (size_t i = 0; i < from->n_logins && i < STATE_LOGINS_MAX; i++)
+	{
+		const Paxoskv__Login *login = from->logins[i];
+		struct login_result *to = &details->logins[i];
+
+		to->node_id = login->node_id;
+		to->outcome = login->outcome;
+		to->reload_mark = login->reload_mark;
+		to->purpose = login->purpose;
+		to->is_lasting = login->is_lasting != 0;
+		get_text(to->reason, sizeof(to->reason), login->reason);
+		get_text(to->hint, sizeof(to->hint), login->hint);
+	}
+}
+
 enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct wire_decoded *d)
 {
 	struct state_message *m = &d->state;
@@ -201,6 +249,7 @@ enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct
 	m->stopped = from->stopped;
 	m->recoveries = from->recoveries;
 	get_vitals(m, from);
+	get_logins(&m->details, from);
 	return get_points(&m->points, from) && get_recount(m, from) && get_log(m, from) ? WIRE_OK
 																					: WIRE_MALFORMED;
 }

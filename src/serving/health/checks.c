@@ -9,6 +9,7 @@
 
 #include "serving/health/evidence.h"
 #include "serving/health/health.h"
+#include "serving/health/logins.h"
 #include "serving/term/majors.h"
 #include "serving/term/replicator.h"
 #include "serving/term/succession.h"
@@ -403,7 +404,8 @@ static const char *physical_obstacle(const NodeEvidence *node)
 		return "It does not stream from a primary.";
 	if ((node->vitals & VITAL_STORAGE_FAILS) != 0)
 		return "Its storage is failing.";
-	return (node->vitals & VITAL_LISTENS_LOCALLY) != 0 ? "The other nodes could not connect to it." : NULL;
+	return (node->vitals & VITAL_LISTENS_LOCALLY) != 0 ? "The other nodes could not connect to it."
+													   : node->wal.login_obstacle;
 }
 
 const char *health_obstacle(uint32 node_id)
@@ -656,20 +658,25 @@ static void check_retained_wal(Checker *checker)
 				 "max_slot_wal_keep_size.");
 }
 
-/* A former primary keeps its slots, and their consumers have moved on. */
+/* A former primary keeps its slots although their consumers have moved on, and so does one whose standbys have become members. */
 static void check_slots(Checker *checker)
 {
 	const char *slot = checker->node->details.idle_slot;
 
 	if (slot[0] != '\0')
-		report(checker, DEGRADED,
-			   psprintf("Node %u is a standby, and its inactive replication slot \"%s\" retains more WAL "
-						"than max_wal_size.",
-						checker->node->id, slot),
-			   psprintf(
-				   "Unless its consumer will return to that node, run SELECT pg_drop_replication_slot('%s') "
-				   "there, as a superuser with the option paxoskv.relay=off.",
-				   slot));
+		report(
+			checker, DEGRADED,
+			psprintf("On node %u, the inactive replication slot \"%s\" retains more WAL than max_wal_size.",
+					 checker->node->id, slot),
+			psprintf(
+				"Unless its consumer will return to that node, run SELECT pg_drop_replication_slot('%s') "
+				"there, as a superuser with the option paxoskv.relay=off.",
+				slot));
+}
+
+static void check_logins(Checker *checker)
+{
+	health_check_logins(&checker->health, checker->evidence, checker->check);
 }
 
 /* ---------------------------------------------------------------- the table */
@@ -704,6 +711,7 @@ static const struct
 	{"node", check_member, EACH_MEMBER, ALWAYS},
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"standby", check_standby, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
+	{"login", check_logins, ONCE, ALWAYS},
 	{"retained_wal", check_retained_wal, EACH_MEMBER, IN_PHYSICAL_MODE},
 	{"slots", check_slots, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},

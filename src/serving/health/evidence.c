@@ -20,6 +20,7 @@
 #include "store/client/request.h"
 #include "serving/health/evidence.h"
 #include "serving/health/health.h"
+#include "serving/health/logins.h"
 #include "store/shared/settings.h"
 
 #define PATIENCE_MIN_MS 500
@@ -127,7 +128,7 @@ static void ask_members(Evidence *evidence)
 	evidence->has_synced = client_try_sync(deadline);
 	for (;;)
 	{
-		bool is_complete = read_answers(evidence, members, asked);
+		bool is_complete = read_answers(evidence, members, asked) && !health_awaits_logins(evidence);
 
 		evidence->has_committed = evidence->status.chosen_slot >= evidence->log_end;
 		if ((is_complete && (evidence->has_committed || !evidence->has_synced)) ||

@@ -2,28 +2,38 @@
  * storage_prober.c - the background worker that repeats a failed access to the database's files until it works (M34).
  *
  * A former primary no longer gets the queries that failed.  Without this worker it would soon look healthy, with its damaged page still
- * there.  It is a process of its own because a bad sector can block a read for a long time.
+ * there.  It is a process of its own because a bad sector can block a read for a long time.  In physical mode, it opens the
+ * database that the damaged file belongs to, and also runs on a standby.
  */
 #include "postgres.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "access/relation.h"
+#include "access/xlog.h"
 #include "catalog/pg_tablespace.h"
 #include "common/file_utils.h"
 #include "storage/bufmgr.h"
 #include "storage/fd.h"
 #include "storage/smgr.h"
 #include "utils/fmgrprotos.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
+#include "store/shared/settings.h"
 #include "store/shared/storage_faults.h"
 #include "store/shared/workers.h"
 
 #define PROBE_INTERVAL_MS 1000
+/* An empty file, whose time is that of the last handover for a fault that could not be reproduced. */
+#define HANDOVER_FILE "pgsql_tmp_paxoskv_handover"
+#define HANDOVER_PAUSE_S SECS_PER_HOUR
 #define DIGITS "0123456789"
 #define TABLESPACES "pg_tblspc/"
+#define SHARED_CATALOGS "global/"
 /* PostgreSQL reads no more blocks at once. */
 #define BLOCKS_MAX 128
 
@@ -39,10 +49,8 @@ typedef struct Place
 
 typedef struct Prober
 {
-	StorageLead lead;
+	StorageFault fault;
 	Place place;
-	bool is_confirmed;
-	bool is_truncated; /* later insertions make the blocks readable, but do not bring their rows back */
 	bool is_repaired;
 } Prober;
 
@@ -69,17 +77,21 @@ static Place parse_place(StorageLead lead)
 				   .fork = MAIN_FORKNUM,
 				   .first = InvalidBlockNumber,
 				   .must_exist = lead.sqlstate == ERRCODE_DATA_CORRUPTED};
-	const char *database = psprintf("/%u/", MyDatabaseId);
+	bool is_shared = paxoskv_physical && strstr(lead.message, SHARED_CATALOGS) != NULL;
+	const char *directory = is_shared ? SHARED_CATALOGS : psprintf("/%u/", MyDatabaseId);
 	char *tablespace = strstr(lead.message, TABLESPACES);
-	char *path = strstr(lead.message, database);
+	char *path = strstr(lead.message, directory);
 	char *end;
 
 	if (path == NULL)
 		return place;
-	place.file = (Oid) strtoul(path + strlen(database), &end, 10);
+	place.file = (Oid) strtoul(path + strlen(directory), &end, 10);
 	if (*end == '_')
 		end += 1 + forkname_chars(end + 1, &place.fork);
-	place.tablespace = tablespace != NULL ? atooid(tablespace + strlen(TABLESPACES)) : DEFAULTTABLESPACE_OID;
+	if (tablespace != NULL)
+		place.tablespace = atooid(tablespace + strlen(TABLESPACES));
+	else
+		place.tablespace = is_shared ? GLOBALTABLESPACE_OID : DEFAULTTABLESPACE_OID;
 	end += strspn(end, "." DIGITS);
 	for (char *next = tablespace != NULL ? tablespace : path; next < end; next++)
 		*next = ' ';
@@ -93,21 +105,21 @@ static Place parse_place(StorageLead lead)
 #define FAULT_VERSION 1
 
 /* The disk is failing, so this may fail too.  A restart then forgets the fault. */
-static void save_fault(const Prober *prober)
+static void save_fault(const StorageFault *fault)
 {
 	FILE *file = AllocateFile(STORAGE_FAULT_FILE, "w");
 
 	if (file == NULL)
 		return;
-	fprintf(file, "%d %d %d %s\n", FAULT_VERSION, prober->is_truncated, prober->lead.sqlstate,
-			prober->lead.message);
+	fprintf(file, "%d %d %d %s\n", FAULT_VERSION, fault->is_truncated, fault->lead.sqlstate,
+			fault->lead.message);
 	if (fflush(file) == 0)
 		(void) pg_fsync(fileno(file));
 	(void) FreeFile(file);
 }
 
 /* Even an unreadable file counts as a fault, which the first probe then finds repaired. */
-static void load_fault(Prober *prober)
+static void load_fault(StorageFault *fault)
 {
 	FILE *file = AllocateFile(STORAGE_FAULT_FILE, "r");
 	char line[2 * sizeof(StorageLead)];
@@ -117,13 +129,12 @@ static void load_fault(Prober *prober)
 		return;
 	if (fgets(line, sizeof(line), file) != NULL && strtol(rest, &rest, 10) == FAULT_VERSION)
 	{
-		prober->is_truncated = strtol(rest, &rest, 10) != 0;
-		prober->lead.sqlstate = (int) strtol(rest, &rest, 10);
-		strlcpy(prober->lead.message, rest, sizeof(prober->lead.message));
+		fault->is_truncated = strtol(rest, &rest, 10) != 0;
+		fault->lead.sqlstate = (int) strtol(rest, &rest, 10);
+		strlcpy(fault->lead.message, rest, sizeof(fault->lead.message));
 	}
 	(void) FreeFile(file);
-	prober->place = parse_place(prober->lead);
-	prober->is_confirmed = true;
+	fault->is_confirmed = true;
 }
 
 /* ---------------------------------------------------------------- probing */
@@ -132,11 +143,16 @@ static void load_fault(Prober *prober)
 static Oid find_relation(const Place *place)
 {
 	LOCAL_FCINFO(call, 2);
+	Oid id;
 
 	InitFunctionCallInfoData(*call, NULL, 2, InvalidOid, NULL, NULL);
 	call->args[0] = (NullableDatum){.value = ObjectIdGetDatum(place->tablespace)};
 	call->args[1] = (NullableDatum){.value = ObjectIdGetDatum(place->file)};
-	return DatumGetObjectId(pg_filenode_relation(call));
+	id = DatumGetObjectId(pg_filenode_relation(call));
+	/* A standby has no contents for an unlogged relation, and its promotion creates them anew. */
+	if (OidIsValid(id) && RecoveryInProgress() && get_rel_persistence(id) != RELPERSISTENCE_PERMANENT)
+		return InvalidOid;
+	return id;
 }
 
 /* A file that no committed relation uses is of no concern.  That rules out a failed CREATE INDEX, and ends the fault after a rebuild. */
@@ -165,8 +181,8 @@ static void read_blocks(const Place *place)
 /* Backups skip a file with this prefix.  A lack of space has a check of its own. */
 static bool can_write(Oid tablespace)
 {
-	const char *path =
-		psprintf("%s/" PG_TEMP_FILE_PREFIX "_paxoskv", GetDatabasePath(MyDatabaseId, tablespace));
+	Oid database = tablespace != GLOBALTABLESPACE_OID ? MyDatabaseId : InvalidOid;
+	const char *path = psprintf("%s/" PG_TEMP_FILE_PREFIX "_paxoskv", GetDatabasePath(database, tablespace));
 	int file = OpenTransientFile(path, O_WRONLY | O_CREAT | PG_BINARY);
 	int error = file < 0 || write(file, "", 1) < 0 || pg_fdatasync(file) != 0 ? errno : 0;
 
@@ -183,56 +199,143 @@ static void probe(void *state)
 	worker_begin_transaction("testing the storage");
 	read_blocks(&prober->place);
 	prober->is_repaired = can_write(prober->place.tablespace) &&
-						  !(prober->is_truncated && OidIsValid(find_relation(&prober->place)));
+						  !(prober->fault.is_truncated && OidIsValid(find_relation(&prober->place)));
 	worker_end_transaction();
+}
+
+static void report_fault(const ErrorData *error)
+{
+	ereport(
+		LOG,
+		(errmsg("paxoskv has found that this node's storage is failing: %s",
+				error != NULL ? error->message : "could not write to the database's directory"),
+		 paxoskv_physical
+			 ? errhint("Repair the disk. If data is damaged, create the file paxoskv_replace.signal in this "
+					   "node's data directory once it is a standby.")
+			 : errhint(
+				   "Repair the disk. If data is damaged, call paxos_resync() on this node, or replace it.")));
+}
+
+/*
+ * Damage that the prober cannot reproduce, such as a zeroed index page, is forgotten in the restart that follows a handover.  If all nodes
+ * have it, the primary would go around the cluster forever.  So each node hands over for that reason only once in a while.
+ */
+static bool may_hand_over_again(void)
+{
+	struct stat status;
+	FILE *file;
+
+	if (stat(HANDOVER_FILE, &status) == 0 && status.st_mtime > time(NULL) - HANDOVER_PAUSE_S)
+		return status.st_mtime > timestamptz_to_time_t(PgStartTime);
+	if (!RecoveryInProgress() && (file = AllocateFile(HANDOVER_FILE, "w")) != NULL)
+		(void) FreeFile(file);
+	return true;
+}
+
+static void conclude(StorageFault *fault, bool fails)
+{
+	bool is_awaited = paxoskv_physical && storage_end_examination();
+
+	if (fails)
+		storage_note_failure();
+	else if (fault->is_confirmed)
+	{
+		(void) unlink(STORAGE_FAULT_FILE);
+		storage_note_repair();
+	}
+	else if (is_awaited && (fault->lead.sqlstate == ERRCODE_IO_ERROR || may_hand_over_again()))
+		storage_note_failure();
+	fault->is_confirmed = fails;
+	if (paxoskv_physical)
+		storage_remember_fault(fault);
+}
+
+static void test_fault(Prober *prober)
+{
+	StorageFault *fault = &prober->fault;
+	const ErrorData *error;
+	bool fails;
+
+	prober->place = parse_place(fault->lead);
+	/* Another kind of error, such as a lock timeout, decides nothing. */
+	if ((error = worker_try(probe, prober)) != NULL)
+		fails = fault->is_confirmed || storage_classify(error) != STORAGE_UNRELATED;
+	else
+		fails = !prober->is_repaired;
+	fault->is_truncated |= error != NULL && error->sqlerrcode == ERRCODE_DATA_CORRUPTED &&
+						   storage_classify(error) == STORAGE_DOUBTFUL;
+	if (fails && !fault->is_confirmed)
+	{
+		/* Saving the fault can take long on this disk, but in physical mode a handover would interrupt it. */
+		if (!paxoskv_physical)
+			storage_note_failure();
+		save_fault(fault);
+		report_fault(error);
+	}
+	conclude(fault, fails);
+}
+
+/* Returns false if there is nothing to test. */
+static bool choose_fault(StorageFault *fault)
+{
+	if (fault->is_confirmed)
+		return true;
+	*fault = (StorageFault){0};
+	return storage_take_lead(&fault->lead);
 }
 
 static long take_turn(void *state, bool has_new_settings)
 {
 	Prober *prober = state;
-	const ErrorData *error;
-	StorageLead lead;
-	bool fails;
 
-	if (!prober->is_confirmed)
-	{
-		if (!storage_take_lead(&lead))
-			return WORKER_DONE;
-		*prober = (Prober){.lead = lead, .place = parse_place(lead)};
-	}
-	/* Another kind of error, such as a lock timeout, decides nothing. */
-	if ((error = worker_try(probe, prober)) != NULL)
-		fails = prober->is_confirmed || storage_classify(error) != STORAGE_UNRELATED;
-	else
-		fails = !prober->is_repaired;
-	prober->is_truncated |= error != NULL && error->sqlerrcode == ERRCODE_DATA_CORRUPTED &&
-							storage_classify(error) == STORAGE_DOUBTFUL;
-	if (fails)
-		storage_note_failure();
-	else if (prober->is_confirmed)
-	{
-		(void) unlink(STORAGE_FAULT_FILE);
-		storage_note_repair();
-	}
-	if (fails && !prober->is_confirmed)
-	{
-		save_fault(prober);
-		ereport(
-			LOG,
-			(errmsg("paxoskv has found that this node's storage is failing: %s",
-					error != NULL ? error->message : "could not write to the database's directory"),
-			 errhint(
-				 "Repair the disk. If data is damaged, call paxos_resync() on this node, or replace it.")));
-	}
-	prober->is_confirmed = fails;
+	if (!choose_fault(&prober->fault))
+		return WORKER_DONE;
+	test_fault(prober);
 	return PROBE_INTERVAL_MS;
+}
+
+/* ---------------------------------------------------------------- in any database */
+
+/* An error while the database is being opened ends the process, so only a context callback can see it.  A fault ends with its database. */
+static void judge_connection_error(void *argument)
+{
+	StorageFault *fault = argument;
+	int sqlstate = geterrcode();
+
+	if (sqlstate == ERRCODE_UNDEFINED_DATABASE || sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+		conclude(fault, false);
+	else if (fault->is_confirmed)
+		conclude(fault, true);
+	else if (sqlstate == ERRCODE_DATA_CORRUPTED || sqlstate == ERRCODE_INDEX_CORRUPTED ||
+			 sqlstate == ERRCODE_IO_ERROR)
+	{
+		save_fault(fault);
+		conclude(fault, true);
+	}
+}
+
+static void test_in_own_database(Prober *prober)
+{
+	ErrorContextCallback callback = {error_context_stack, judge_connection_error, &prober->fault};
+
+	error_context_stack = &callback;
+	worker_connect(storage_database_of(&prober->fault.lead));
+	error_context_stack = callback.previous;
+	test_fault(prober);
 }
 
 void paxoskv_storage_prober_main(Datum arg)
 {
-	Prober prober = {0};
+	Prober prober = {.fault = storage_recall_fault()};
 
 	worker_start(NULL);
-	load_fault(&prober);
-	worker_loop(take_turn, &prober);
+	if (!prober.fault.is_confirmed)
+		load_fault(&prober.fault);
+	if (!paxoskv_physical)
+	{
+		worker_connect(InvalidOid);
+		worker_loop(take_turn, &prober);
+	}
+	else if (choose_fault(&prober.fault))
+		test_in_own_database(&prober);
 }

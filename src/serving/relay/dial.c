@@ -30,10 +30,11 @@ typedef struct Dial
 {
 	Link *link;
 	const TermView *view;
-	List *options;      /* of the startup packet: names and values */
-	bool greets_client; /* otherwise there is none, or it has been greeted before */
-	bool is_rejected;   /* by the primary's pg_hba.conf */
-	char type;          /* of the last message received */
+	const char *database; /* NULL for the client's, or else paxoskv.database */
+	List *options;        /* of the startup packet: names and values */
+	bool greets_client;   /* otherwise there is none, or it has been greeted before */
+	bool is_rejected;     /* by the primary's pg_hba.conf */
+	char type;            /* of the last message received */
 	StringInfoData message;
 	bool has_unread_message;
 	int n_messages;
@@ -73,9 +74,10 @@ static char *hba_hint(const Link *link)
 
 	if (getsockname(link->socket, (struct sockaddr *) &own, &length) == 0)
 		(void) pg_getnameinfo_all(&own, (int) length, host, sizeof(host), NULL, 0, NI_NUMERICHOST);
-	return psprintf("Add the line \"host all %s %s/%d scram-sha-256\" at the top of pg_hba.conf on the other "
+	return psprintf("Add the line \"host all %s %s/%d scram-sha-256\" at the top of pg_hba.conf on %s "
 					"nodes, and reload their configuration.",
-					RELAY_ROLE, host, own.ss_family == AF_INET6 ? 128 : 32);
+					RELAY_ROLE, host, own.ss_family == AF_INET6 ? 128 : 32,
+					paxoskv_physical ? "all" : "the other");
 }
 
 /* Class 57 means that the server is starting or stopping, or is not the primary.  The client sees other errors as they are. */
@@ -112,15 +114,17 @@ static void append_parameter(StringInfo packet, const char *name, const char *va
 }
 
 /* The minor versions of protocol 3 differ only in the cancel key, and the client gets this backend's. */
-static bool send_startup_packet(Link *link, const List *options)
+static bool send_startup_packet(Link *link, const char *database, const List *options)
 {
 	StringInfoData packet;
 
+	if (database == NULL)
+		database = MyProcPort != NULL ? MyProcPort->database_name : paxoskv_database;
 	initStringInfo(&packet);
 	pq_sendint32(&packet, PG_PROTOCOL(3, 0));
 	append_parameter(&packet, RELAY_PARAMETER, RELAY_PROTOCOL);
 	append_parameter(&packet, "user", RELAY_ROLE);
-	append_parameter(&packet, "database", MyProcPort != NULL ? MyProcPort->database_name : paxoskv_database);
+	append_parameter(&packet, "database", database);
 	if (MyProcPort != NULL && MyProcPort->cmdline_options != NULL)
 		append_parameter(&packet, "options", MyProcPort->cmdline_options);
 	for (int i = 0; i + 1 < list_length(options); i += 2)
@@ -208,7 +212,7 @@ static bool answer_request(Dial *dial)
 /* Succeeds when the primary begins the exchange of proof.c. */
 static bool pass_hba(Dial *dial)
 {
-	if (!send_startup_packet(dial->link, dial->options))
+	if (!send_startup_packet(dial->link, dial->database, dial->options))
 		return false;
 	while (receive(dial))
 	{
@@ -263,6 +267,7 @@ static bool prove(Dial *dial, const Claim *claim)
 		return pass_on_error(dial);
 	else
 		(void) fail_with_error(dial);
+	dial->link->is_rejected = true;
 	dial->link->hint = "Check paxoskv.sql_address, paxoskv.secret_file and the TLS settings of both nodes.";
 	return false;
 }
@@ -392,6 +397,7 @@ static bool get_admitted(Dial *dial)
 	}
 	link->failure = rejection;
 	link->hint = hint;
+	link->is_rejected = true;
 	return false;
 }
 
@@ -410,23 +416,46 @@ bool dial_primary(Link *link, const TermView *view, const Claim *claim)
 }
 
 /* With replication=database, the relay role's line in pg_hba.conf applies to WAL senders too. */
-bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
-			   const char *request, bool is_replication)
+static bool log_in_as_peer(Dial *dial, const struct paxos_config *config, uint32 node_id, const char *address,
+						   const char *request, bool is_replication)
 {
 	const Claim claim = {
 		.role = "", .password_hash = "", .authn_id = "", .request = request, .config = config};
 	TermView view = {.primary_id = node_id};
-	Dial dial = {.link = link,
-				 .view = &view,
-				 .options = list_make4("application_name", psprintf("paxoskv node %d", paxoskv_node_id),
-									   "replication", is_replication ? "database" : "false")};
+	bool is_admitted;
 
 	strlcpy(view.address, address, sizeof(view.address));
-	link->socket = PGINVALID_SOCKET;
-	if (get_admitted(&dial) && prove(&dial, &claim))
+	dial->view = &view;
+	dial->options = list_make4("application_name", psprintf("paxoskv node %d", paxoskv_node_id),
+							   "replication", is_replication ? "database" : "false");
+	dial->link->socket = PGINVALID_SOCKET;
+	is_admitted = get_admitted(dial) && prove(dial, &claim);
+	dial->view = NULL;
+	return is_admitted;
+}
+
+bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
+			   const char *request, bool is_replication)
+{
+	Dial dial = {.link = link};
+
+	if (log_in_as_peer(&dial, config, node_id, address, request, is_replication))
 		return true;
 	link_close(link);
 	return false;
+}
+
+bool dial_probe(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
+				const char *database, List **others)
+{
+	Dial dial = {.link = link, .database = database};
+	bool works = log_in_as_peer(&dial, config, node_id, address, PROBE_REQUEST, database == NULL) &&
+				 receive_greeting(&dial);
+
+	link_close(link);
+	for (int at = 0; works && others != NULL && at < dial.message.len; at += (int) strlen(llast(*others)) + 1)
+		*others = lappend(*others, dial.message.data + at);
+	return works;
 }
 
 bool dial_resume(Link *link, StringInfo messages)

@@ -27,5 +27,11 @@ extern bool dial_resume(Link *link, StringInfo messages);
  */
 extern bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
 					  const char *request, bool is_replication);
+/*
+ * U34: makes such a login as a test, in that database, or as a WAL sender if it is NULL.  The link is closed afterwards.  If "others" is not
+ * NULL, it gets the names of some databases to which other rules of that node's pg_hba.conf apply.
+ */
+extern bool dial_probe(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
+					   const char *database, List **others);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_DIAL_H */

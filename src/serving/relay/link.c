@@ -283,6 +283,7 @@ bool link_request_tls(Link *link)
 
 	if (!link_send(link, 0, (char *) &request, sizeof(request)) || !transfer_all(link, &answer, 1, false))
 		return false;
+	link->has_answered = true;
 	if (answer != 'S')
 		return answer == 'N' || link_fail(link, "The server at its address sent an invalid message.");
 	link->ssl = new_ssl(link->socket);

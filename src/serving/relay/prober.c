@@ -1,14 +1,18 @@
 /*
  * prober.c - a short-lived worker that logs in at each other voter as a relay would, and publishes what has failed (M34).
  *
- * Otherwise a missing line in pg_hba.conf or a closed port would show only after a failover.
+ * Otherwise a missing line in pg_hba.conf or a closed port would show only after a failover.  Physical mode has a worker of its own for
+ * that, which needs no database (physical/login_prober.c), and shares the receiving side.
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
+#include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/procarray.h"
 #include "utils/guc.h"
@@ -30,14 +34,21 @@
 #define ATTEMPTS 2
 #define RETRY_US 500000
 #define ATTEMPT_MIN_MS 1000
+/* A test makes at most this many further logins, however many databases there are. */
+#define OTHER_DATABASES_MAX 8
 
 /* ---------------------------------------------------------------- being probed */
 
 static bool is_probed = false;
 
-pg_noreturn static void confirm_login(void)
+/* The body has the null-terminated names of the databases that the other node should test too. */
+pg_noreturn static void confirm_login(const List *databases)
 {
-	(void) pq_putmessage(RELAY_MESSAGE, "", 0);
+	StringInfo body = makeStringInfo();
+
+	for (int i = 0; i < Min(list_length(databases), OTHER_DATABASES_MAX); i++)
+		appendStringInfo(body, "%s%c", (char *) list_nth(databases, i), 0);
+	(void) pq_putmessage(RELAY_MESSAGE, body->data, body->len);
 	(void) pq_flush();
 	proc_exit(0);
 }
@@ -54,12 +65,74 @@ static void check_connection_limit(void)
 						errhint("Close idle sessions, or increase the database's CONNECTION LIMIT.")));
 }
 
+/* Identifies the rules of pg_hba.conf that apply without and with TLS, because the relay tries both.  Leaves this connection's in the port. */
+static String *identify_rules(Port *port, char *database)
+{
+	const HbaLine *rules[2];
+
+	port->database_name = database;
+	for (int i = 0; i < (int) lengthof(rules); i++)
+	{
+		port->ssl_in_use = i == 0 ? !MyProcPort->ssl_in_use : MyProcPort->ssl_in_use;
+		hba_getauthmethod(port);
+		rules[i] = port->hba->auth_method != uaImplicitReject ? port->hba : NULL;
+	}
+	return makeString(psprintf("%p %p", (const void *) rules[0], (const void *) rules[1]));
+}
+
+/* U34: returns one database for each set of rules that this login has not tested.  Those whose rule has other demands come first. */
+static List *find_other_databases(void)
+{
+	Relation catalog = table_open(DatabaseRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	Port port = *MyProcPort;
+	List *databases = NIL;
+	List *seen;
+
+	port.user_name = pstrdup(RELAY_ROLE);
+	seen = list_make1(identify_rules(&port, MyProcPort->database_name));
+	for (HeapTuple tuple; HeapTupleIsValid(tuple = systable_getnext(scan));)
+	{
+		Form_pg_database row = (Form_pg_database) GETSTRUCT(tuple);
+		char *name = pstrdup(NameStr(row->datname));
+		String *rules;
+
+		/* A limit below -1 marks a database whose removal was interrupted. */
+		if (!row->datallowconn || row->datistemplate || row->datconnlimit < -1 ||
+			list_member(seen, rules = identify_rules(&port, name)))
+			continue;
+		seen = lappend(seen, rules);
+		if (port.hba->auth_method == MyProcPort->hba->auth_method && port.hba->clientcert == clientCertOff)
+			databases = lappend(databases, name);
+		else
+			databases = lcons(name, databases);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return databases;
+}
+
 void prober_finish_login(void)
 {
 	if (!is_probed)
 		return;
+	if (paxoskv_physical)
+		confirm_login(am_walsender ? NIL : find_other_databases());
 	check_connection_limit();
-	confirm_login();
+	confirm_login(NIL);
+}
+
+/* A probe that hung on a locked catalog would keep its connection slot, and its silence could cause a failover. */
+void prober_admit_peer(void)
+{
+	SetConfigOption("lock_timeout", psprintf("%d", ATTEMPT_MIN_MS / 2), PGC_USERSET, PGC_S_OVERRIDE);
+	is_probed = true;
+}
+
+void prober_note_client(const Port *port)
+{
+	if (paxoskv_physical && port->raddr.addr.ss_family != AF_UNIX)
+		pg_atomic_write_u64(&paxos_shared->state.vitals.connected_ms, clock_ms());
 }
 
 /*
@@ -72,10 +145,8 @@ void prober_admit(Port *port)
 	Form_pg_authid role = HeapTupleIsValid(tuple) ? (Form_pg_authid) GETSTRUCT(tuple) : NULL;
 
 	if (role == NULL || !role->rolcanlogin)
-		confirm_login();
-	/* A probe that hung on a locked catalog would keep its connection slot, and its silence could cause a failover. */
-	SetConfigOption("lock_timeout", psprintf("%d", ATTEMPT_MIN_MS / 2), PGC_USERSET, PGC_S_OVERRIDE);
-	is_probed = true;
+		confirm_login(NIL);
+	prober_admit_peer();
 	port->cmdline_options = NULL;
 	port->guc_options = NIL;
 	strlcpy(port->user_name, NameStr(role->rolname), sizeof(RELAY_ROLE));

@@ -19,6 +19,8 @@
 
 /* The term of a claim that only tests whether a session could be relayed. */
 #define PROBE_TERM 0
+/* U34: the request of such a claim in physical mode. */
+#define PROBE_REQUEST "probe"
 
 /* What a secondary tells the primary about its client. */
 typedef struct Claim

@@ -129,7 +129,10 @@ bool remote_admit(Port *port)
 	if (claim->request != NULL && paxoskv_physical)
 	{
 		replicator->admit_peer(port, claim->node_id, claim->request);
-		return false;
+		if (strcmp(claim->request, PROBE_REQUEST) != 0)
+			return false;
+		prober_admit_peer();
+		return true;
 	}
 	if (am_walsender)
 		elog(FATAL, "cannot relay a replication connection");

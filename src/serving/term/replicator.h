@@ -48,6 +48,7 @@ typedef struct WalMember
 	uint64 lag_bytes;        /* by the last reports, which are up to half of paxoskv.primary_timeout apart */
 	uint64 retained_bytes;   /* of WAL, since its last checkpoint */
 	const char *sql_address; /* NULL or empty until it has reported one */
+	const char *login_obstacle; /* U34: why the others could not follow it, or NULL */
 } WalMember;
 
 typedef struct Replicator

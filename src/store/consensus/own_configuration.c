@@ -13,6 +13,7 @@
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/memutils.h"
+#include "utils/timestamp.h"
 #include "utils/varlena.h"
 
 #include "base/state_hash.h"
@@ -226,6 +227,9 @@ void own_configuration_read(void)
 
 	started_at = stat("postmaster.opts", &options) == 0 ? options.st_mtime : time(NULL);
 	details.pending_restarts = 0;
+	/* U34: the postmaster loads pg_hba.conf after it has signaled this worker, but before it accepts the next connection. */
+	details.reload_mark = Max(details.reload_mark + 1, (uint64) GetCurrentTimestamp());
+	pg_atomic_fetch_add_u64(&paxos_shared->state.changes, 1);
 	(void) add_entry(text, "pg_hba.conf", false, hash_rules());
 	add_settings(text);
 	strlcpy(configuration, text->data, sizeof(configuration));

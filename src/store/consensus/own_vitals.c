@@ -9,6 +9,7 @@
 
 #include "store/consensus/consensus.h"
 #include "store/engine/engine.h"
+#include "store/shared/logins.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/storage_faults.h"
@@ -120,6 +121,7 @@ struct state_details own_details(const ConsensusWorker *consensus)
 
 		strlcpy(details.replay_error, error, sizeof(details.replay_error));
 		pfree(error);
+		logins_add_own(&details);
 		details.wal_limit = pg_atomic_read_u64(&board->wal_limit);
 		details.replay_lag_ms = pg_atomic_read_u64(&board->replay_lag_ms);
 		details.catalog_xmin = pg_atomic_read_u32(RecoveryInProgress() ? &board->needed_catalog_xmin

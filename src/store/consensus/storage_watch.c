@@ -19,6 +19,8 @@
 #define SAMPLE_MS 250
 #define OVERDUE_MIN_MS 5000
 #define LAUNCH_INTERVAL_MS 1000
+/* In physical mode, each attempt to reproduce a known fault takes a new process. */
+#define REPEAT_INTERVAL_MS 3000
 /* Looking at this many takes about a millisecond. */
 #define BUFFERS_PER_SAMPLE (256 * 1024)
 
@@ -93,10 +95,12 @@ static void tend_prober(uint64 now_ms)
 {
 	static BackgroundWorkerHandle *prober = NULL;
 	static uint64 launched_ms = 0;
+	bool repeats = paxoskv_physical && storage_recall_fault().is_confirmed;
 	MemoryContext context;
 	pid_t pid;
 
-	if (!storage_has_lead() || now_ms < launched_ms + LAUNCH_INTERVAL_MS || ending_is_asked() ||
+	if (!(repeats || storage_has_lead()) ||
+		now_ms < launched_ms + (repeats ? REPEAT_INTERVAL_MS : LAUNCH_INTERVAL_MS) || ending_is_asked() ||
 		(prober != NULL && GetBackgroundWorkerPid(prober, &pid) != BGWH_STOPPED))
 		return;
 	if (prober != NULL)

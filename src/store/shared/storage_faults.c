@@ -5,12 +5,14 @@
 
 #include <unistd.h>
 
+#include "common/relpath.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "storage/shmem.h"
 #include "storage/spin.h"
 
 #include "store/shared/clock.h"
+#include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
 
@@ -19,14 +21,19 @@
 #define SUSPECT_MS (60 * 60 * 1000)
 /* A fault that has come back more often is intermittent, so a successful access proves nothing. */
 #define REPAIRS_MAX 2
+/* On a disk that hangs, the prober never finishes. */
+#define EXAMINATION_MAX_MS 5000
 
 /* Any process writes this.  Times are by clock_ms(). */
 typedef struct StorageBoard
 {
-	pg_atomic_uint64 failed_ms; /* the last failure, or 0 if there was none or it has been repaired */
+	pg_atomic_uint64 failed_ms;     /* the last failure, or 0 if there was none or it has been repaired */
+	pg_atomic_uint64 judged_ms;     /* the last one that is more than an error which awaits the prober */
+	pg_atomic_uint64 unexamined_ms; /* the first such error, or 0 */
 	pg_atomic_uint32 has_lead;
-	slock_t mutex; /* protects the lead */
+	slock_t mutex; /* protects the next two */
 	StorageLead lead;
+	StorageFault fault;
 	uint64 repaired_ms; /* only the prober uses these two */
 	int n_repairs;
 } StorageBoard;
@@ -48,6 +55,8 @@ void storage_board_attach(void)
 		return;
 	memset(board, 0, sizeof(StorageBoard));
 	pg_atomic_init_u64(&board->failed_ms, was_failing ? clock_ms() : 0);
+	pg_atomic_init_u64(&board->judged_ms, 0);
+	pg_atomic_init_u64(&board->unexamined_ms, 0);
 	pg_atomic_init_u32(&board->has_lead, was_failing);
 	SpinLockInit(&board->mutex);
 }
@@ -57,6 +66,20 @@ void storage_board_attach(void)
 void storage_note_failure(void)
 {
 	pg_atomic_write_u64(&board->failed_ms, clock_ms());
+	pg_atomic_write_u64(&board->judged_ms, clock_ms());
+}
+
+static void note_unexamined_failure(void)
+{
+	uint64 none = 0;
+
+	(void) pg_atomic_compare_exchange_u64(&board->unexamined_ms, &none, clock_ms());
+	pg_atomic_write_u64(&board->failed_ms, clock_ms());
+}
+
+bool storage_end_examination(void)
+{
+	return pg_atomic_exchange_u64(&board->unexamined_ms, 0) != 0;
 }
 
 void storage_note_repair(void)
@@ -78,6 +101,15 @@ static bool has_failed_within(uint64 ms)
 bool storage_is_failing(void)
 {
 	return has_failed_within(FAILING_MS);
+}
+
+bool storage_demands_handover(void)
+{
+	uint64 judged_ms = pg_atomic_read_u64(&board->judged_ms);
+	uint64 unexamined_ms = pg_atomic_read_u64(&board->unexamined_ms);
+
+	return storage_is_failing() && ((judged_ms != 0 && clock_ms() < judged_ms + FAILING_MS) ||
+									(unexamined_ms != 0 && clock_ms() > unexamined_ms + EXAMINATION_MAX_MS));
 }
 
 bool storage_is_suspect(void)
@@ -133,12 +165,12 @@ StorageError storage_classify(const ErrorData *error)
 	return STORAGE_UNRELATED;
 }
 
-/* Other databases are not replicated, so another primary would not help their clients.  The checkpointer works for all. */
+/* Only physical mode replicates the other databases, so otherwise another primary would not help their clients.  The checkpointer works for all. */
 static bool serves_other_database(void)
 {
 	int apply = (int) pg_atomic_read_u32(&paxos_shared->apply_procno);
 
-	return OidIsValid(MyDatabaseId) &&
+	return !paxoskv_physical && OidIsValid(MyDatabaseId) &&
 		   (apply == NO_PROC || GetPGProcByNumber(apply)->databaseId != MyDatabaseId);
 }
 
@@ -149,7 +181,7 @@ void storage_note_error(const ErrorData *error)
 	if (kind == STORAGE_UNRELATED || MyProc == NULL || serves_other_database())
 		return;
 	if (kind == STORAGE_CERTAIN)
-		storage_note_failure();
+		note_unexamined_failure();
 	SpinLockAcquire(&board->mutex);
 	board->lead.sqlstate = error->sqlerrcode;
 	strlcpy(board->lead.message, error->message, sizeof(board->lead.message));
@@ -184,4 +216,46 @@ bool storage_take_lead(StorageLead *lead)
 	*lead = board->lead;
 	SpinLockRelease(&board->mutex);
 	return true;
+}
+
+/* The process that got the error may have been writing out a page of another database, or may have none. */
+Oid storage_database_of(const StorageLead *lead)
+{
+	static const char *const directories[] = {"base/", TABLESPACE_VERSION_DIRECTORY "/"};
+
+	for (int i = 0; i < (int) lengthof(directories); i++)
+	{
+		const char *path = strstr(lead->message, directories[i]);
+
+		if (path != NULL)
+			return atooid(path + strlen(directories[i]));
+	}
+	return InvalidOid;
+}
+
+/* ---------------------------------------------------------------- the confirmed fault */
+
+void storage_remember_fault(const StorageFault *fault)
+{
+	SpinLockAcquire(&board->mutex);
+	board->fault = *fault;
+	SpinLockRelease(&board->mutex);
+}
+
+StorageFault storage_recall_fault(void)
+{
+	StorageFault fault;
+
+	SpinLockAcquire(&board->mutex);
+	fault = board->fault;
+	SpinLockRelease(&board->mutex);
+	return fault;
+}
+
+bool storage_is_only_damaged(void)
+{
+	StorageFault fault = storage_recall_fault();
+
+	return fault.is_confirmed &&
+		   (fault.lead.sqlstate == ERRCODE_DATA_CORRUPTED || fault.lead.sqlstate == ERRCODE_UNDEFINED_FILE);
 }

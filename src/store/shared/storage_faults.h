@@ -35,6 +35,10 @@ extern void storage_note_repair(void);
 
 /* Whether the storage has just failed. */
 extern bool storage_is_failing(void);
+/* U36: whether a primary in physical mode should hand over.  That restarts it, so the prober first gets the time to save the fault. */
+extern bool storage_demands_handover(void);
+/* For the prober, after an attempt.  Returns whether a handover was waiting for that, and now depends on storage_note_failure(). */
+extern bool storage_end_examination(void);
 /* Whether it has failed lately, and nothing shows that it would work under the application's load. */
 extern bool storage_is_suspect(void);
 
@@ -48,5 +52,20 @@ typedef struct StorageLead
 extern bool storage_has_lead(void);
 /* Returns false if there has been no error since the last call. */
 extern bool storage_take_lead(StorageLead *lead);
+/* Returns the database of the file that the error names, or InvalidOid if it names none or a shared one. */
+extern Oid storage_database_of(const StorageLead *lead);
+
+/* What the prober can reproduce.  In physical mode it exits after each attempt, so that it keeps nobody from dropping the database. */
+typedef struct StorageFault
+{
+	StorageLead lead;
+	bool is_confirmed;
+	bool is_truncated; /* later insertions make the blocks readable, but do not bring their rows back */
+} StorageFault;
+
+extern void storage_remember_fault(const StorageFault *fault);
+extern StorageFault storage_recall_fault(void);
+/* Whether the known fault is in the contents of a file, on a disk that works. */
+extern bool storage_is_only_damaged(void);
 
 #endif /* PAXOSKV_SHARED_STORAGE_FAULTS_H */

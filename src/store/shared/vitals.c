@@ -56,6 +56,22 @@ static bool is_disk_low(const char *path)
 	return disk_has_less_than(path, DISK_LOW_BYTES, 10);
 }
 
+/* A tablespace that is being created or dropped may have no directory, which does not count. */
+static bool is_any_tablespace_low(void)
+{
+	DIR *directory = AllocateDir("pg_tblspc");
+	bool is_low = is_disk_low("base");
+	char path[MAXPGPATH];
+
+	for (struct dirent *entry; !is_low && (entry = ReadDirExtended(directory, "pg_tblspc", DEBUG1)) != NULL;)
+	{
+		snprintf(path, sizeof(path), "pg_tblspc/%s", entry->d_name);
+		is_low = entry->d_name[0] != '.' && is_disk_low(path);
+	}
+	(void) FreeDir(directory);
+	return is_low;
+}
+
 static bool is_data_disk_low(void)
 {
 	return is_disk_low(DatabasePath != NULL ? DatabasePath : "base") || is_disk_low(XLOGDIR);
@@ -165,7 +181,7 @@ void vitals_measure(void)
 	paxoskv_settings_log_directory(log_directory);
 	if (is_disk_low(log_directory))
 		vitals |= VITAL_LOG_DISK_LOW;
-	if (is_data_disk_low())
+	if (is_data_disk_low() || (paxoskv_physical && is_any_tablespace_low()))
 		vitals |= VITAL_DATA_DISK_LOW;
 	if (max_worker_processes - count_processes(&ProcGlobal->bgworkerFreeProcs) < SPARE_WORKER_SLOTS)
 		vitals |= VITAL_WORKER_SLOTS_LOW;

@@ -10,6 +10,8 @@
 
 #include "port/atomics.h"
 
+#include "libs/transport/state_message.h"
+
 /* The numbers are part of the wire format. */
 typedef enum Vital
 {
@@ -40,6 +42,8 @@ typedef enum Vital
 	VITAL_CLONES = 1 << 23,
 	VITAL_ARCHIVING_FAILS = 1 << 24,
 	VITAL_LISTENS_LOCALLY = 1 << 25,
+	VITAL_PROBES_LOGINS = 1 << 27,  /* U34: it makes test logins at the other voters */
+	VITAL_ACCEPTS_PROBES = 1 << 28, /* and theirs should work */
 	/* This one occurs in all modes. */
 	VITAL_RELOAD_FAILED = 1 << 26
 } Vital;
@@ -69,6 +73,9 @@ typedef struct VitalsBoard
 	pg_atomic_uint32 held_catalog_xmin;
 	pg_atomic_uint32 needed_catalog_xmin; /* the WAL receiver: a standby tells this one instead */
 	pg_atomic_uint32 reload;              /* the postmaster: VITAL_RELOAD_FAILED, or 0 */
+	pg_atomic_uint64 connected_ms;        /* backends: when a client last reached authentication over TCP */
+	pg_atomic_uint64 login_prober_ms;     /* the login prober: when it last made progress, */
+	struct login_result logins[STATE_LOGINS_MAX]; /* and its results, under status_lock */
 } VitalsBoard;
 
 /*

@@ -41,7 +41,7 @@ typedef struct WorkerType
 	const char *function; /* its entry point */
 	WorkerLifetime lifetime;
 	WorkerKind kind;
-	bool connects_itself;      /* it must also run while the store's database does not exist */
+	bool connects_itself;      /* it needs another database than the store's, or must also run without one */
 	bool notifies_launcher;    /* the launcher's latch is set when it starts and exits */
 	const char *wait_event;    /* between the turns of worker_loop() */
 	int election_timeouts;     /* if not 0, how long it may wait for a lock or a majority */
@@ -85,7 +85,7 @@ static const WorkerType worker_types[] = {
 				  .settings = {{"synchronous_commit", "off"}}},
 	[RELAY_PROBER] = {"paxoskv relay prober", "paxoskv_prober_main", FOR_ONE_JOB, .election_timeouts = 5},
 	[STORAGE_PROBER] = {"paxoskv storage prober", "paxoskv_storage_prober_main", FOR_ONE_JOB,
-						.wait_event = "PaxoskvStorage", .election_timeouts = 1},
+						.connects_itself = true, .wait_event = "PaxoskvStorage", .election_timeouts = 1},
 	[RANGE_DELETER] = {"paxoskv range deleter", "paxoskv_range_deleter_main", FOR_ONE_JOB,
 					   .kind = WORKER_RANGE_DELETER},
 	[STEWARD] = {"paxoskv steward", "paxoskv_steward_main", IF_PHYSICAL, .connects_itself = true,
@@ -94,6 +94,8 @@ static const WorkerType worker_types[] = {
 					.wait_event = "PaxoskvStorage"},
 	[ROLE_KEEPER] = {"paxoskv role keeper", "paxoskv_role_keeper_main", FOR_ONE_JOB,
 					 .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
+	[LOGIN_PROBER] = {"paxoskv login prober", "paxoskv_login_prober_main", IF_PHYSICAL,
+					  .connects_itself = true, .wait_event = "PaxoskvRelay"},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
@@ -109,7 +111,7 @@ int errhint_worker_slots(void)
 	return errhint(
 		"Increase max_worker_processes and restart the server. paxoskv needs up to %d worker slots, "
 		"in addition to those of parallel queries and other extensions.",
-		(int) lengthof(worker_types) - 7);
+		(int) lengthof(worker_types) - 8);
 }
 
 /* ---------------------------------------------------------------- launching */
@@ -131,6 +133,9 @@ static BackgroundWorker describe(WorkerId id, uint32 argument)
 		worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
 		worker.bgw_start_time = BgWorkerStart_PostmasterStart;
 	}
+	/* A former primary has to keep its fault in mind as a standby. */
+	if (paxoskv_physical && id == STORAGE_PROBER)
+		worker.bgw_start_time = BgWorkerStart_ConsistentState;
 	strlcpy(worker.bgw_name, type->name, BGW_MAXLEN);
 	strlcpy(worker.bgw_type, type->name, BGW_MAXLEN);
 	strlcpy(worker.bgw_function_name, type->function, BGW_MAXLEN);
@@ -240,6 +245,16 @@ bool worker_reload_settings(void)
 
 /* ---------------------------------------------------------------- a worker's life */
 
+void worker_connect(Oid database)
+{
+	if (OidIsValid(database))
+		BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
+	else
+		BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
+	worker_override_settings(own_type()->settings, lengthof(own_type()->settings));
+	limit_waits();
+}
+
 void worker_start(void (*before_connecting)(Datum argument))
 {
 	const WorkerType *type = own_type();
@@ -258,11 +273,7 @@ void worker_start(void (*before_connecting)(Datum argument))
 	if (before_connecting != NULL)
 		before_connecting(MyBgworkerEntry->bgw_main_arg);
 	if (!type->connects_itself)
-	{
-		BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
-		worker_override_settings(type->settings, lengthof(type->settings));
-		limit_waits();
-	}
+		worker_connect(InvalidOid);
 	worker_kind = type->kind;
 }
 

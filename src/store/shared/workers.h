@@ -35,6 +35,7 @@ typedef enum WorkerId
 	STEWARD,
 	WAL_KEEPER,
 	ROLE_KEEPER,
+	LOGIN_PROBER,
 	WORKER_IDS
 } WorkerId;
 
@@ -58,6 +59,7 @@ extern PGDLLEXPORT void paxoskv_range_deleter_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_steward_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_wal_keeper_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_role_keeper_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_login_prober_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 
 /* As pg_stat_activity.backend_type shows it. */
@@ -79,6 +81,8 @@ extern int errhint_worker_slots(void);
  * argument, and may wait or exit.
  */
 extern void worker_start(void (*before_connecting)(Datum argument));
+/* For a worker that connects itself: opens that database, or paxoskv.database if the OID is invalid. */
+extern void worker_connect(Oid database);
 
 /*
  * Calls "turn" until it returns WORKER_DONE.  Any other result is the longest time to sleep on the latch before the next turn, in

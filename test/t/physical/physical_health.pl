@@ -27,17 +27,14 @@ sub shows
 	return $cluster->comes_to_show($id, "SELECT $columns FROM paxoskv.stat_physical WHERE node_id = $member", $expected, "... and $columns are $expected");
 }
 
-# Ends a standby's stream, and refuses its logins until the result is called.
+# Ends a standby's stream, and refuses its logins until the result is called.  All nodes get that rule, or the primary would hand over.
 sub lock_out
 {
 	my ($primary, $standby) = @_;
-	my $file = file($primary, 'pg_hba.conf');
-	rename $file, "$file.good" or die "could not rename $file: $!";
-	append_to_file($file, "local all all trust\n");
-	$cluster->node($primary)->reload;
+	$cluster->set_hba($_, 'local all all trust') for $cluster->ids;
 	my $terminate = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_replication WHERE application_name = 'paxoskv node $standby'";
 	$cluster->wait_for('the refusal', sub { $cluster->query($primary, $terminate); $cluster->status($standby, 'replay_error') =~ /pg_hba/ });
-	return sub { rename "$file.good", $file or die "could not restore $file: $!"; $cluster->node($primary)->reload; };
+	return sub { $cluster->set_hba($_, PaxosKV::Config::hba_lines()) for $cluster->ids; };
 }
 
 # ---------------------------------------------------------------- a cluster grows
@@ -96,10 +93,13 @@ comes_to_be_healthy($cluster, 2);
 $admit = lock_out(1, 3);
 comes_to_report($cluster, 2, 'degraded 3 standby Node 3 does not stream.*pg_hba', 'a standby that the primary refuses');
 comes_to_report($cluster, 2, 'degraded quorum .* 2 of 3', '... does not count as a voter');
-configure(2, 'SET default_transaction_read_only = on');
-comes_to_report($cluster, 1, 'degraded successor', '... nor as a successor');
-configure(2, 'RESET default_transaction_read_only');
+$cluster->comes_to_show(1, 'SELECT * FROM paxoskv.read_successors() WHERE node_id = 3', '3||It does not stream from a primary.', '... nor as a successor');
+comes_to_report($cluster, 1, 'degraded successor', 'no node could take over');
 $admit->();
+comes_to_be_healthy($cluster, 2);
+configure($_, 'SET default_transaction_read_only = on') for 2, 3;
+comes_to_report($cluster, 1, 'degraded successor', 'read-only standbys are no successors');
+configure($_, 'RESET default_transaction_read_only') for 2, 3;
 comes_to_be_healthy($cluster, 2);
 
 configure(3, "SET $_") for 'archive_command = true', 'max_prepared_transactions = 7', "listen_addresses = ''";
@@ -107,7 +107,7 @@ comes_to_report($cluster, 2, 'degraded 3 configuration .* node 1 in archive_comm
 configure(3, "RESET $_") for 'archive_command', 'max_prepared_transactions';
 $cluster->stop(3);
 $cluster->start(3);
-comes_to_report($cluster, 2, '\Adegraded 3 configuration .*listen_addresses.*\z', 'a standby that would be unreachable as the primary');
+comes_to_report($cluster, 2, '\Adegraded 3 configuration .*listen_addresses.*(\ndegraded 3 login .*Connection refused.*){2}\z', 'a standby that would be unreachable as the primary');
 configure(3, 'RESET listen_addresses');
 $cluster->stop(3);
 $cluster->start(3);
@@ -119,11 +119,11 @@ $cluster->comes_to_show($_, $replica, 'replica|east', "node $_ shows a replica a
 comes_to_report($cluster, 2, $too_small, '... which a standby does not expect to vote');
 $cluster->query(1, "SELECT paxos_alter_node(3, voter => true, zone => '')");
 
-# The primary's own slots have consumers that can return.
 $cluster->query($_, "SELECT pg_create_physical_replication_slot('left_behind', true)") for 1, 3;
 configure($_, "SET max_wal_size = '32MB'") for 1, 3;
 switch_wal(1) for 1 .. 3;
-comes_to_report($cluster, 2, '\Adegraded 3 slots .* "left_behind".*\z', 'an inactive slot that retains WAL on a standby');
+my $idle_slot = 'slots .* "left_behind".*';
+comes_to_report($cluster, 2, "\\Adegraded 1 $idle_slot\ndegraded 3 $idle_slot\\z", 'inactive slots that retain WAL on the primary and on a standby');
 my ($remedy) = health_of($cluster, 2) =~ /(SELECT pg_drop\S+\))/;
 $cluster->query($_, $remedy) for 1, 3;
 comes_to_be_healthy($cluster, 2, '... until the hint is followed');

@@ -256,10 +256,18 @@ static bool has_had_its_chance(const struct turn *t)
 	return has_lasted(t, t->steward->promotion_ms, timeouts * t->facts->timeout_ms);
 }
 
+/* U35: if the standbys cannot log in at each other either, every further term would end like this one. */
+static bool could_others_stream(const struct turn *t)
+{
+	return others_have_majority(t, REPORT_IS_CUT_OFF) &&
+		   (others_with(t, REPORT_IS_CUT_OFF) & t->control->next_voters.places & ~t->facts->inaccessible) !=
+			   0;
+}
+
 /* Resigning costs a restart, so it is only worth it if the others can go on without this node. */
 static bool should_resign(const struct turn *t)
 {
-	return t->facts->is_stopping || (others_have_majority(t, REPORT_IS_CUT_OFF) && has_had_its_chance(t)) ||
+	return t->facts->is_stopping || (could_others_stream(t) && has_had_its_chance(t)) ||
 		   (t->facts->is_unfit && others_have_majority(t, REPORT_IS_READY));
 }
 
@@ -637,6 +645,9 @@ static bool should_claim(const struct turn *t)
 	if (!is_in(t->steward, IN(FENCED)) || !sees_own_report(t) || t->facts->is_stopping ||
 		!control_can_win(t->control, t->place))
 		return false;
+	/* U35: even a node that is unfit makes a better primary than one that the others cannot follow. */
+	if ((t->facts->inaccessible >> t->place & 1) != 0)
+		delay_ms += 2 * (uint64_t) t->facts->timeout_ms;
 	/* A successor that has only just started may not seem live from here, although it has caught up with the primary. */
 	if (successor != 0 && successor != t->facts->node_id)
 		delay_ms += SUCCESSOR_GRACE_MS + (is_successor_receiving(t) ? t->facts->timeout_ms : 0);

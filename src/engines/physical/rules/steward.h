@@ -93,6 +93,8 @@ struct steward_facts
 	uint32_t timeout_ms;
 	const char *address;
 	uint32_t live; /* the places of the members that answer, including this one */
+	uint32_t
+		inaccessible; /* U35: the places of those at which too few voters can log in to establish a term */
 	bool has_quorum;
 	bool has_log;  /* U25: its log begins no later than after control->durable_slot */
 	bool is_unfit; /* its disk is full or failing */

@@ -1,0 +1,86 @@
+/*
+ * logins.c - reports the pairs of voters between which a failover or the relay could not log in.
+ */
+#include "postgres.h"
+
+#include "serving/health/logins.h"
+#include "store/shared/logins.h"
+
+#define foreach_node(node, evidence)                                                                         \
+	for (const NodeEvidence *node = (evidence)->nodes; node < (evidence)->nodes + (evidence)->n_nodes; node++)
+
+static struct login_result between(const NodeEvidence *from, const NodeEvidence *to)
+{
+	return from->answers && to->answers ? logins_between(from->id, to->id)
+										: (struct login_result){.outcome = LOGIN_EXEMPT};
+}
+
+bool health_awaits_logins(const Evidence *evidence)
+{
+	foreach_node (from, evidence)
+		foreach_node (to, evidence)
+			if (between(from, to).outcome == LOGIN_PENDING)
+				return true;
+	return false;
+}
+
+/* A primary that only rejects the other nodes still serves the clients that connect to it directly. */
+static bool answers_nobody(const Evidence *evidence, const NodeEvidence *to)
+{
+	foreach_node (from, evidence)
+	{
+		struct login_result result = between(from, to);
+
+		if (result.outcome != LOGIN_EXEMPT && (result.outcome != LOGIN_UNANSWERED || !result.is_lasting))
+			return false;
+	}
+	return true;
+}
+
+static const char *describe_purpose(enum login_purpose purpose)
+{
+	switch (purpose)
+	{
+		case LOGIN_TO_STREAM:
+			return " to stream WAL";
+		case LOGIN_TO_REWIND:
+			return " to rewind, clone or relay sessions";
+		case LOGIN_TO_RELAY:
+			return " to relay sessions";
+	}
+	/* A later release may test other logins. */
+	return "";
+}
+
+static void check_pair(Health *health, const Evidence *evidence, const char *check, const NodeEvidence *from,
+					   const NodeEvidence *to)
+{
+	struct login_result result = between(from, to);
+	HealthProblem problem = {DEGRADED, to->id, check};
+
+	if (result.outcome == LOGIN_PENDING)
+	{
+		problem.problem = psprintf(
+			"Node %u has not logged in at node %u since that node's last start or reload.", from->id, to->id);
+		problem.remedy = psprintf("If this persists, see the server log of node %u, and check that its login "
+								  "prober has a background worker slot.",
+								  from->id);
+	}
+	else if (login_has_failed(&result))
+	{
+		if (to->id == evidence->view.primary_id && answers_nobody(evidence, to))
+			problem.verdict = UNAVAILABLE;
+		problem.problem = psprintf("Node %u cannot log in at node %u%s. %s", from->id, to->id,
+								   describe_purpose(result.purpose), logins_printable(result.reason));
+		problem.remedy = logins_printable(result.hint);
+	}
+	if (problem.problem != NULL)
+		health_add(health, problem);
+}
+
+void health_check_logins(Health *health, const Evidence *evidence, const char *check)
+{
+	foreach_node (to, evidence)
+		foreach_node (from, evidence)
+			check_pair(health, evidence, check, from, to);
+}
