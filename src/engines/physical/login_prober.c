@@ -25,7 +25,7 @@
 #define PRIMARY_INTERVAL_MS 10000
 #define STANDBY_INTERVAL_MS 30000
 #define RETRY_MIN_MS 100
-/* Each refusal is a line in the other node's log, but an attempt that gets no answer is not. */
+/* A rejection can be a line in the other node's log, but an attempt that gets no answer is not. */
 #define RETRY_MAX_MS 10000
 #define UNANSWERED_RETRY_MAX_MS 2000
 #define LOGIN_TIMEOUT_MIN_MS 5000

@@ -237,12 +237,20 @@ void link_unwatch(void)
 
 /* ---------------------------------------------------------------- connecting */
 
+/* An overloaded server ignores an attempt, so these errors mean that the port is closed. */
+static bool fail_to_connect(Link *link, int error)
+{
+	link->is_rejected = error == ECONNREFUSED || error == EHOSTUNREACH;
+	return link_fail(link, "Could not connect: %s.", strerror(error));
+}
+
 bool link_connect(Link *link)
 {
 	int error = 0;
 	socklen_t size = sizeof(error);
 
 	link->ssl = NULL;
+	link->is_rejected = false;
 	link->socket = socket(link->address.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (link->socket == PGINVALID_SOCKET)
 		return link_fail(link, "Could not create a socket: %m.");
@@ -250,13 +258,13 @@ bool link_connect(Link *link)
 	link_set_keepalives(link->socket);
 	if (connect(link->socket, (struct sockaddr *) &link->address.storage, link->address.length) != 0 &&
 		errno != EINPROGRESS && errno != EINTR)
-		return link_fail(link, "Could not connect: %m.");
+		return fail_to_connect(link, errno);
 	link->awaited = WL_SOCKET_WRITEABLE;
 	if (!await(link))
 		return false;
 	if (getsockopt(link->socket, SOL_SOCKET, SO_ERROR, &error, &size) != 0)
 		error = errno;
-	return error == 0 || link_fail(link, "Could not connect: %s.", strerror(error));
+	return error == 0 || fail_to_connect(link, error);
 }
 
 static SSL *new_ssl(pgsocket socket)

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use IO::Socket::INET;
 use PaxosKV::Health;
 use PaxosKV::Moving qw(ask);
 use PaxosKV::Physical;
@@ -24,10 +25,14 @@ sub log_since { my ($id, $size) = @_; return slurp_file($cluster->node($id)->log
 # Waits for longer than the replacement of a primary takes.
 sub stays_primary
 {
-	my ($id, $name) = @_;
+	my ($id, $name, $meanwhile) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	my $size = log_size($id);
-	sleep 18;
+	for (1 .. 10)
+	{
+		$meanwhile->() if $meanwhile;
+		sleep 2;
+	}
 	return unlike(log_since($id, $size), qr/is ending this node's term/, $name);
 }
 
@@ -137,8 +142,17 @@ is($cluster->login($witness, 'user=app password=apple dbname=shop', 'TABLE order
 $cluster->resume($primary);
 comes_to_be_healthy($cluster, $next, '... and rejoins once it runs again');
 
-# Nothing listens at this address, but the open streams go on.
-$cluster->query($next, "ALTER SYSTEM SET paxoskv.sql_address = '127.0.0.1:${\PostgreSQL::Test::Cluster::get_free_port()}'; SELECT pg_reload_conf()");
-ok($cluster->primary(not => $next), 'a primary whose SQL port is closed is replaced');
+# The other nodes are sent to a socket that accepts no connections, as if the server's queue were full.  The open streams go on.
+my $queue = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 100) or die "could not listen: $!";
+my $logs_in = sub { $cluster->login($next, 'user=app password=apple', 'SELECT 1') };
+$logs_in->();
+$cluster->configure($next, "paxoskv.sql_address = '127.0.0.1:${\$queue->sockport}'");
+stays_primary($next, 'a primary that misses some connections is not replaced while it accepts others', $logs_in);
+comes_to_report($cluster, $primary, "\\w+ $next login .* did not answer", '... but is reported');
+
+close $queue;
+my $size = log_size($next);
+ok($cluster->wait_for('the handover', sub { $logs_in->(); log_since($next, $size) =~ /is ending this node's term/ }), 'one whose port is closed to the others hands over');
+ok($cluster->primary(not => $next), '... to another node');
 
 done_testing();

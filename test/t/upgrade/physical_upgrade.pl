@@ -37,11 +37,13 @@ sub refuses
 $workload->start;
 go_on();
 upgrade(2);
+comes_to_be_healthy($cluster, $_, "node $_ expects no test logins from or at a node of 0.6.0") for 1, 2;
 switch_over(2, 'a primary of 0.6.0 hands over to an upgraded node');
 switch_over(1, '... which hands back');
 
 # Whichever node takes over runs the new version.
 upgrade(3);
+comes_to_be_healthy($cluster, 3, 'two upgraded nodes test only each other');
 $cluster->kill(1);
 $cluster->primary(not => 1);
 $cluster->start(1);
