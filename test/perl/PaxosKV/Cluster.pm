@@ -206,12 +206,15 @@ sub expect_no_more
 
 # ---------------------------------------------------------------- statements
 
+# Where statements run unless the test names a database.  The store is always in database "postgres".
+sub database { return $_[0]{application_database} // 'postgres'; }
+
 # A script on one node, in a session of its own, as psql runs it; never dies.  { ok, state => SQLSTATE or 'lost' or
 # 'timeout', out, err, seconds }
 sub try
 {
 	my ($self, $id, $script, %options) = @_;
-	my @target = ($self->node($id), $options{database} // 'postgres', $options{timeout} // $timeout);
+	my @target = ($self->node($id), $options{database} // $self->database, $options{timeout} // $timeout);
 	my @statements = PaxosKV::Session::split_script($script);
 	my $begun = time;
 	my $result =
@@ -325,7 +328,7 @@ sub client
 	my ($self, $id) = @_;
 	my $node = $self->node($id);
 	return PaxosKV::Psql->new(host => $node->host, port => $node->port, name => $id, user => scalar getpwuid($<),
-		psql => $node->installed_command('psql'), connect_timeout => $timeout);
+		psql => $node->installed_command('psql'), connect_timeout => $timeout, database => $self->database);
 }
 
 # As client(), for statements that have to succeed.
@@ -400,7 +403,7 @@ sub answers_of
 sub status
 {
 	my ($self, $id, $column) = @_;
-	return $self->query($id, "SELECT $column FROM paxos_status()");
+	return $self->query($id, "SELECT $column FROM paxos_status()", database => 'postgres');
 }
 
 # Whether a node refuses reads and writes at once because it has no majority; "quorum" in its status may tell so earlier.
@@ -462,7 +465,7 @@ sub describe
 {
 	my ($self) = @_;
 	return join '', map {
-		my $answer = $self->is_up($_) ? $self->try($_, 'SELECT * FROM paxos_status()', timeout => 5) : undef;
+		my $answer = $self->is_up($_) ? $self->try($_, 'SELECT * FROM paxos_status()', timeout => 5, database => 'postgres') : undef;
 		"# node $_: " . ($answer ? $answer->{ok} ? $answer->{out} : $answer->{err} : 'down') . "\n"
 	} $self->ids;
 }

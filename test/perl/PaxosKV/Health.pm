@@ -14,7 +14,7 @@ our @EXPORT = qw(health_of comes_to_report comes_to_be_healthy);
 sub health_of
 {
 	my ($cluster, $id) = @_;
-	my $rows = $cluster->query($id, 'SET ROLE pg_monitor; SELECT * FROM paxos_health()');
+	my $rows = $cluster->query($id, 'SET ROLE pg_monitor; SELECT * FROM paxos_health()', database => 'postgres');
 	my ($verdict) = $rows =~ /^(degraded|unavailable)/;
 	die "malformed rows: $rows" if $verdict ? grep { !/^$verdict\|\d*\|\w+\|.+\|.+$/ } split /\n/, $rows : $rows ne 'healthy||||';
 	return $rows;

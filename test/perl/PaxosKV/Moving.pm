@@ -173,7 +173,7 @@ sub wait_for_sessions
 sub transfer
 {
 	my ($self, $id) = @_;
-	return $self->wait_for("node $id to be the primary", sub { $self->try($id, "SELECT paxos_transfer_primary($id)")->{ok} });
+	return $self->wait_for("node $id to be the primary", sub { $self->try($id, "SELECT paxos_transfer_primary($id)", database => 'postgres')->{ok} });
 }
 
 # Begins a transfer, and returns once new requests are held.  Returns the session whose transaction keeps it so, and the caller.
@@ -257,7 +257,7 @@ sub survives_pgbench
 		my $node = $self->node($id);
 		push @options, map { "--file=$directory/$_" } 'block', 'single', $runs->[$run] =~ /simple/ ? () : 'pipeline';
 		my @command = ($node->installed_command('pgbench'), qw(-n -h 127.0.0.1 -U app -c 2 -R 25 -T 1000), '-p', $node->port);
-		push @programs, IPC::Run::start([ @command, "-Drun=$run", @options, 'postgres' ], '>&', \$outputs[$run]);
+		push @programs, IPC::Run::start([ @command, "-Drun=$run", @options, $self->database ], '>&', \$outputs[$run]);
 	}
 	for my $event (@events, sub { ask($wire, 'UPDATE total SET running = 0') })
 	{

@@ -18,13 +18,15 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(sleep);
 
-# The options are those of PaxosKV::Cluster, tls => 1, and prepare => CODE, which gets the cluster before its servers start.
+# The options are those of PaxosKV::Cluster, tls => 1, and prepare => CODE, which gets the cluster before its servers start.  With
+# database => NAME, the application gets a database without the extension, as most do, and statements run there by default.
 sub new
 {
 	my ($class, %options) = @_;
 	my $settings = PaxosKV::Config::deviations('physical') . "paxoskv.physical = on\n" . ($options{conf} // '');
 	$settings .= PaxosKV::Moving::tls_settings() if $options{tls};
 	my $self = PaxosKV::Cluster::new($class, %options, conf => $settings, start => 0);
+	$self->{wanted_database} = $options{database};
 	$self->permit_replacing(grep { $_ != 1 } $self->ids);
 	$options{prepare}->($self) if $options{prepare};
 	return $self if !($options{start} // 1);
@@ -35,10 +37,12 @@ sub new
 sub populate
 {
 	my ($self) = @_;
+	my $primary = $self->primary;
+	$self->query($primary, "CREATE EXTENSION paxoskv; CREATE ROLE app LOGIN CREATEDB PASSWORD 'apple' IN ROLE paxoskv_writer, paxoskv_locker");
+	$self->query($primary, "CREATE DATABASE $self->{wanted_database}") if $self->{wanted_database};
+	$self->{application_database} = $self->{wanted_database};
 	$self->query(
-		$self->primary, q{
-		CREATE EXTENSION paxoskv;
-		CREATE ROLE app LOGIN CREATEDB PASSWORD 'apple' IN ROLE paxoskv_writer, paxoskv_locker;
+		$primary, q{
 		GRANT ALL ON SCHEMA public TO app;
 		CREATE TABLE t (n int);
 		ALTER TABLE t OWNER TO app;
@@ -70,7 +74,7 @@ sub start
 	$self->node($_)->launch for @ids;
 	for my $id (@ids)
 	{
-		$self->wait_for("node $id to accept connections", sub { $self->try($id, 'SELECT 1')->{ok} });
+		$self->wait_for("node $id to accept connections", sub { $self->try($id, 'SELECT 1', database => 'postgres')->{ok} });
 	}
 	return;
 }

@@ -88,7 +88,7 @@ sub login
 sub wire
 {
 	my ($self, $id, %settings) = @_;
-	return PaxosKV::Wire->new($self->node($id), user => 'app', %settings);
+	return PaxosKV::Wire->new($self->node($id), user => 'app', database => $self->database, %settings);
 }
 
 1;

@@ -10,7 +10,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $outage = PostgreSQL::Test::Utils::tempdir() . '/archive_is_down';
-my $cluster = PaxosKV::Physical->new(conf => <<SETTINGS);
+my $cluster = PaxosKV::Physical->new(database => 'shop', conf => <<SETTINGS);
 paxoskv.primary_timeout = '4s'
 max_prepared_transactions = 5
 wal_level = logical
@@ -22,7 +22,7 @@ SETTINGS
 my ($rows, $kept, $lost) = (0, map { "INSERT INTO t VALUES ($_)" } 1, 0);
 
 sub insert { $cluster->query($cluster->primary, $kept); return ++$rows; }
-sub superuser { my ($id, %settings) = @_; return PaxosKV::Wire->new($cluster->node($id), %settings); }
+sub superuser { my ($id, %settings) = @_; return PaxosKV::Wire->new($cluster->node($id), database => 'shop', %settings); }
 
 # Starts these nodes first.
 sub recovers
@@ -137,7 +137,7 @@ recovers('its crash', $successors[1]);
 $old = $cluster->change('CREATE DATABASE dropped');
 $cluster->query($cluster->diverge('CREATE DATABASE lost'), 'DROP DATABASE dropped; CREATE DATABASE added');
 recovers('databases that differ after the fork', $old);
-$cluster->is_everywhere("SELECT datname FROM pg_database WHERE datname !~ 'postgres|template'", 'added', '... and has the right ones', database => 'added');
+$cluster->is_everywhere("SELECT datname FROM pg_database WHERE datname !~ 'postgres|shop|template'", 'added', '... and has the right ones', database => 'added');
 
 # The source of a rewind has a tiny statement_timeout (Patroni #1155), and read-only transactions by default.
 $old = $cluster->settle;

@@ -19,7 +19,7 @@ case $2 in *.history) exec cp "$1" "$file" ;; esac
 [ ! -e "$file" ] || exec cmp "$1" "$file"
 { head -c 8192 "$1"; while [ -e "${0%/*}/slow" ]; do sleep 0.1; done; tail -c +8193 "$1"; } >"$file"
 END
-my $cluster = PaxosKV::Physical->new(conf => "wal_level = replica\narchive_mode = on\narchive_command = 'sh $files/archive.sh %p %f'\n");
+my $cluster = PaxosKV::Physical->new(database => 'shop', conf => "wal_level = replica\narchive_mode = on\narchive_command = 'sh $files/archive.sh %p %f'\n");
 my $segment_size = $cluster->query(1, "SELECT setting FROM pg_settings WHERE name = 'wal_segment_size'");
 
 sub switch_wal { return $cluster->query($_[0], "SELECT pg_walfile_name(pg_create_restore_point('x')); SELECT FROM pg_switch_wal()") =~ s/\s+//gr; }
@@ -55,7 +55,7 @@ sub ends_cleanly
 	my $log = slurp_file($cluster->node($old)->logfile, $offset);
 	ok($log =~ /database system was shut down at/ && $log !~ /was interrupted; last|immediate shutdown/, "$what is a clean shutdown");
 	is($cluster->rejoins($old), $is_rewound ? 'rewind' : '', $is_rewound ? '... after which the node rewinds' : '... after which the node just streams');
-	return ok($outside->poll_query_until('postgres', 'SELECT count(*) FROM t', $rows), '... and an outside standby follows the next primary');
+	return ok($outside->poll_query_until('shop', 'SELECT count(*) FROM t', $rows), '... and an outside standby follows the next primary');
 }
 
 sub next_of { return $_[0] % 3 + 1; }

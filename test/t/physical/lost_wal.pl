@@ -7,7 +7,7 @@ use PaxosKV::Physical;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Physical->new(conf => "paxoskv.primary_timeout = '2s'\n");
+my $cluster = PaxosKV::Physical->new(database => 'shop', conf => "paxoskv.primary_timeout = '2s'\n");
 my $total = 0;
 
 sub insert { my ($id) = @_; $total += 100; return $cluster->query($id, 'INSERT INTO t SELECT generate_series(1, 100)'); }
@@ -35,7 +35,7 @@ sub lose_commit
 	$cluster->kill($_) for $primary, $witness;
 	$damage->($witness, @place);
 	$cluster->start($witness, $behind);
-	$cluster->wait_for('the term to end', sub { $cluster->try($behind, 'SELECT primary_id IS NULL AND quorum FROM paxos_status()')->{out} eq 't' });
+	$cluster->wait_for('the term to end', sub { $cluster->try($behind, 'SELECT primary_id IS NULL AND quorum FROM paxos_status()', database => 'postgres')->{out} eq 't' });
 	$cluster->query($behind, 'SELECT pg_sleep(2)');
 	is(join(' ', map { $cluster->query($_, 'SELECT pg_is_in_recovery()') } $witness, $behind), 't t', "$what: no primary is elected");
 	ok($cluster->wait_for_log($witness, qr/has lost WAL/), '... and the node says why');
@@ -116,7 +116,7 @@ append_to_file($cluster->node($lowered)->data_dir . '/paxoskv_lower.signal', '')
 $cluster->stop($lowered);
 $cluster->node($lowered)->launch;
 $cluster->settle;
-$cluster->wait_for('the transfer', sub { $cluster->try($other, "SELECT paxos_transfer_primary($lowered)")->{ok} });
+$cluster->wait_for('the transfer', sub { $cluster->try($other, "SELECT paxos_transfer_primary($lowered)", database => 'postgres')->{ok} });
 for my $id ($other, $primary)
 {
 	$cluster->settle;

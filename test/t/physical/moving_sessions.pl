@@ -8,7 +8,7 @@ use PaxosKV::Physical;
 use PaxosKV::Wire qw(message query statement sync);
 use Test::More;
 
-my $cluster = PaxosKV::Physical->new(tls => 1, conf => "max_connections = 200\n");
+my $cluster = PaxosKV::Physical->new(database => 'shop', tls => 1, conf => "max_connections = 200\n");
 my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);
 my @in_transaction = (before => ["BEGIN; $insert"]);
@@ -20,6 +20,7 @@ $cluster->change(q{
 	CREATE TABLE durable PARTITION OF parted DEFAULT;
 	GRANT ALL ON parted, staging TO app;
 	GRANT SET ON PARAMETER track_counts TO app});
+$cluster->query(1, $cluster->query(1, "SELECT pg_get_functiondef('stall'::regproc)"), database => 'postgres');
 
 my @cases = (
 	'a commit that has arrived' => { chosen => $insert, answer => 'INSERT 0 1', @lives, rows => 1 },
@@ -39,7 +40,8 @@ my @cases = (
 		'CREATE UNLOGGED TABLE "own <#>" AS SELECT'),
 	'unlogged rows without statistics' => { before => [ 'SET track_counts = off', 'INSERT INTO staging VALUES (1)' ], after => [ 'SELECT 1' => qr/^ended/ ] },
 	'a logged partition' => { before => ['INSERT INTO parted VALUES (2)'], @lives },
-	map { ($_ => { stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } 'NOTIFY jobs', "SELECT paxos_put('<#>', '')");
+	'a notification' => { stalled => 'BEGIN; NOTIFY jobs; COMMIT; SELECT stall(1)', answer => $marked },
+	'a key' => { login => { database => 'postgres' }, stalled => "BEGIN; SELECT paxos_put('<#>', ''); COMMIT; SELECT stall(1)", answer => $marked });
 
 # One of the two nodes takes its sessions over.
 my @sessions = $cluster->sessions([ 2, 3 ], @cases);
@@ -63,13 +65,13 @@ my $blocker = $cluster->wire(1);
 ask($blocker, 'BEGIN; INSERT INTO t VALUES (0)');
 my $failure;
 $cluster->wait_for('node 2 to be ready',
-	sub { ($failure = $cluster->try(1, "SET paxoskv.commit_timeout = '500ms'; SELECT paxos_transfer_primary(2)"))->{err} !~ /cannot become/ });
+	sub { ($failure = $cluster->try(1, "SET paxoskv.commit_timeout = '500ms'; SELECT paxos_transfer_primary(2)", database => 'postgres'))->{err} !~ /cannot become/ });
 like($failure->{err}, qr/55000: node 2 did not become the primary\nDETAIL:  Process ${\$blocker->pid} on node 1/, 'an open transaction makes a transfer fail');
 is(ask($blocker, 'COMMIT'), 'COMMIT', '... and is not harmed');
-like($cluster->try(2, 'SELECT paxos_transfer_primary(7)')->{err}, qr/not a member/, 'a stranger cannot become the primary');
+like($cluster->try(2, 'SELECT paxos_transfer_primary(7)', database => 'postgres')->{err}, qr/not a member/, 'a stranger cannot become the primary');
 is($cluster->login(3, 'user=app password=apple', 'SELECT paxos_transfer_primary(2)') =~ /permission denied/, 1, '... and an ordinary role cannot ask');
-$cluster->query(1, 'GRANT EXECUTE ON FUNCTION paxos_transfer_primary TO app');
-like(ask($cluster->wire(3), 'SELECT paxos_transfer_primary(2)'), qr/^\d+$/, 'a relayed caller gets its answer from the former primary');
+$cluster->query(1, 'GRANT EXECUTE ON FUNCTION paxos_transfer_primary TO app', database => 'postgres');
+like(ask($cluster->wire(3, database => 'postgres'), 'SELECT paxos_transfer_primary(2)'), qr/^\d+$/, 'a relayed caller gets its answer from the former primary');
 
 # ---------------------------------------------------------------- shutdowns
 
@@ -93,7 +95,7 @@ for (1 .. 3)
 	$cluster->kill($successor);
 	$cluster->query($cluster->primary, 'SELECT pg_sleep(1.1)');
 	$cluster->start($successor);
-	is($cluster->try($successor, "SELECT paxos_transfer_primary($successor)")->{err}, '', 'a node that has just started can take over');
+	is($cluster->try($successor, "SELECT paxos_transfer_primary($successor)", database => 'postgres')->{err}, '', 'a node that has just started can take over');
 	$cluster->settle;
 }
 unlike($cluster->rejoins($_), qr/clone/, "node $_ has never needed a clone") for $cluster->ids;

@@ -10,7 +10,7 @@ use Test::More;
 use Time::HiRes qw(sleep);
 
 # With enough buffers, only the checkpointer writes the pages of this test.
-my $cluster = PaxosKV::Physical->new(conf => "shared_buffers = '128MB'\nmax_wal_size = '1GB'\nautovacuum = off\n");
+my $cluster = PaxosKV::Physical->new(database => 'shop', conf => "shared_buffers = '128MB'\nmax_wal_size = '1GB'\nautovacuum = off\n");
 
 # On a busy server, a checkpoint begins and ends in different WAL segments.  Reading it back is then enough to request a restartpoint.
 sub checkpoint_across_segments

@@ -9,8 +9,8 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 # Only this test may dirty or write pages.
-my $cluster = PaxosKV::Physical->new(nodes => 4, conf => "paxoskv.primary_timeout = '3s'\nautovacuum = off\nmax_wal_size = '1GB'\nbgwriter_lru_maxpages = 0\n");
-$cluster->query(1, 'SELECT paxos_alter_node(4, voter => false)');
+my $cluster = PaxosKV::Physical->new(database => 'shop', nodes => 4, conf => "paxoskv.primary_timeout = '3s'\nautovacuum = off\nmax_wal_size = '1GB'\nbgwriter_lru_maxpages = 0\n");
+$cluster->query(1, 'SELECT paxos_alter_node(4, voter => false)', database => 'postgres');
 $cluster->wait_for('two voters', sub { $cluster->query(1, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'") == 2 });
 
 sub data { return $cluster->node($_[0])->data_dir; }

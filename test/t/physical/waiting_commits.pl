@@ -10,7 +10,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 # The standbys must not give up on the primary while its WAL is held.
-my $cluster = PaxosKV::Physical->new(conf => "max_prepared_transactions = 5\npaxoskv.primary_timeout = '60s'\n");
+my $cluster = PaxosKV::Physical->new(database => 'shop', conf => "max_prepared_transactions = 5\npaxoskv.primary_timeout = '60s'\n");
 my $count = 'SELECT count(*) FROM t';
 
 sub post { my ($wire, $sql) = @_; $wire->send(PaxosKV::Wire::query($sql)); return $wire; }
