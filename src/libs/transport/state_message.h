@@ -52,8 +52,9 @@ struct login_result
 	/* The rest describe the first login that has failed. */
 	uint32_t purpose;    /* enum login_purpose */
 	uint32_t is_lasting; /* it has failed in this way for long enough to replace a primary */
-	char reason[320];
-	char hint[256];
+	/* With these lengths, the largest message still fits into WIRE_PROTOBUF_MAX.  Longer texts are cut. */
+	char reason[208];
+	char hint[224];
 };
 
 /* For paxos_health().  All zero from version 0.5.0. */
