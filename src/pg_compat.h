@@ -307,6 +307,21 @@ static inline bool compat_in_transaction_block(void)
 	pub_collist_contains_invalid_column((publication)->oid, table, NIL, false)
 #endif
 
+/* Of a WAL record's DecodedBkpBlock. */
+#if PG_VERSION_NUM >= 160000
+#define compat_block_tablespace(block) ((block)->rlocator.spcOid)
+#define compat_block_database(block) ((block)->rlocator.dbOid)
+#else
+#define compat_block_tablespace(block) ((block)->rnode.spcNode)
+#define compat_block_database(block) ((block)->rnode.dbNode)
+#endif
+
+#if PG_VERSION_NUM >= 180000
+#define compat_handle_startup_interrupts ProcessStartupProcInterrupts
+#else
+#define compat_handle_startup_interrupts HandleStartupProcInterrupts
+#endif
+
 /* Whether a PGPROC is that of a client's session.  Before 18 this includes autovacuum workers. */
 #if PG_VERSION_NUM >= 180000
 #define compat_is_client_backend(proc) ((proc)->isRegularBackend)

@@ -11,7 +11,6 @@
 
 #include "access/xlog_internal.h"
 #include "catalog/storage_xlog.h"
-#include "common/file_perm.h"
 #include "storage/bufmgr.h"
 #include "storage/fd.h"
 #include "storage/smgr.h"
@@ -93,9 +92,23 @@ void file_link(const char *existing, const char *path)
 					  errmsg("could not link file \"%s\" to \"%s\": %m", existing, path)));
 }
 
+/* A link or a file that is made durable afterwards must not outlast its directory in a power loss. */
+bool file_try_make_directory(const char *path)
+{
+	char *parent = pstrdup(path);
+
+	if (access(path, F_OK) == 0)
+		return true;
+	get_parent_directory(parent);
+	if ((parent[0] != '\0' && strcmp(parent, path) != 0 && !file_try_make_directory(parent)) ||
+		(MakePGDirectory(path) != 0 && errno != EEXIST))
+		return false;
+	return fsync_fname_ext(parent[0] != '\0' ? parent : ".", true, true, LOG) == 0;
+}
+
 void file_make_directory(const char *path)
 {
-	if (pg_mkdir_p(pstrdup(path), pg_dir_create_mode) != 0)
+	if (!file_try_make_directory(path))
 		ereport(FATAL, (errcode_for_file_access(), errmsg("could not create directory \"%s\": %m", path)));
 }
 

@@ -18,6 +18,8 @@ extern char *file_link_target(const char *path);
 extern void file_make_link(const char *target, const char *path);
 /* Makes a hard link, if the file system can. */
 extern void file_link(const char *existing, const char *path);
+/* These also create its parents, and make all of them durable.  The first returns false with errno. */
+extern bool file_try_make_directory(const char *path);
 extern void file_make_directory(const char *path);
 /* These do nothing if the file is missing.  The first follows no symbolic link. */
 extern void file_remove_tree(const char *path);

@@ -1,5 +1,5 @@
 /*
- * database_copies.c - keeps replay from copying a database's files once their source has changed.
+ * database_copies.c - keeps replay from copying a database's files whose source may have changed.
  *
  * The record of such a copy has no data.  PostgreSQL replays it by deleting the target and copying the source as it is then, which is
  * right only the first time.  If the database was moved, a second replay leaves it empty.  The primary prevents that with a checkpoint after
@@ -7,18 +7,12 @@
  */
 #include "postgres.h"
 
-#include <unistd.h>
-
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "catalog/pg_control.h"
 #include "commands/dbcommands_xlog.h"
-#include "common/relpath.h"
 #include "postmaster/bgwriter.h"
-#include "storage/bufpage.h"
-#include "storage/fd.h"
 
-#include "engines/physical/data_files.h"
 #include "engines/physical/database_copies.h"
 #include "engines/physical/local_wal.h"
 #include "engines/physical/rejoin.h"
@@ -28,38 +22,9 @@ static void (*next_xlog_redo)(XLogReaderState *record);
 /* The end of the last copy that no restartpoint has passed, or 0. */
 static XLogRecPtr copied_lsn = InvalidXLogRecPtr;
 
-static bool has_page_after(const char *path, XLogRecPtr lsn)
-{
-	int file = OpenTransientFile(path, O_RDONLY);
-	PGAlignedBlock page;
-	bool is_found = false;
-	ssize_t length = 0;
-
-	if (file < 0)
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not open file \"%s\": %m", path)));
-	while (!is_found && (length = read(file, page.data, BLCKSZ)) == BLCKSZ)
-		is_found = PageGetLSN((Page) page.data) > lsn;
-	if (length < 0)
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not read file \"%s\": %m", path)));
-	(void) CloseTransientFile(file);
-	return is_found;
-}
-
-/* A move removes its source, which a backup may have caught halfway. */
-static bool has_source_changed(const xl_dbase_create_file_copy_rec *copy, XLogRecPtr lsn)
-{
-	char *source = GetDatabasePath(copy->src_db_id, copy->src_tablespace_id);
-	ListCell *cell;
-
-	if (!file_exists(source) || copy->src_db_id == copy->db_id)
-		return true;
-	foreach (cell, file_names_in(source))
-		if (data_files_is_relation(lfirst(cell)) && has_page_after(file_join(source, lfirst(cell)), lsn))
-			return true;
-	return false;
-}
-
 /*
+ * The files cannot prove that the source is unchanged, because TRUNCATE and DROP empty them at once.  So any such copy costs a clone.
+ *
  * A node discards its data only while it recovers from a rewind or clone, when it could also have lost the data to an interruption (U15).
  * It must not do so after a crash, because all nodes could then come to the same verdict.  Nor does it need to: thanks to the restartpoint
  * below, crash recovery repeats only copies whose source is unchanged, or which were aborted.
@@ -68,13 +33,12 @@ static void redo_database(XLogReaderState *record)
 {
 	bool is_copy = (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_DBASE_CREATE_FILE_COPY;
 
-	if (is_copy && local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr &&
-		has_source_changed((const xl_dbase_create_file_copy_rec *) XLogRecGetData(record), record->EndRecPtr))
+	if (is_copy && local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr)
 	{
 		rejoin_order_discard();
 		ereport(FATAL,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("paxoskv cannot replay the copy of a database, because its source has changed"),
+				 errmsg("paxoskv cannot replay the copy of a database, because its source may have changed"),
 				 errdetail("The node will clone the primary.")));
 	}
 	next_database_redo(record);

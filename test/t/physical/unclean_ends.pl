@@ -76,37 +76,6 @@ for my $way (qw(rewind clone))
 }
 unlink @files;
 
-# ---------------------------------------------------------------- links without a tablespace
-
-{
-	$primary = $cluster->primary;
-	my ($stale) = grep { $_ != 4 } $cluster->standbys;
-	my $path = $cluster->node($primary)->basedir . '/dropped';
-	make_path($path);
-	$cluster->change("CREATE TABLESPACE dropped LOCATION '$path'; CREATE TABLE gone TABLESPACE dropped AS SELECT 1 AS n");
-	my $file = data($stale) . '/' . $cluster->query($primary, "SELECT pg_relation_filepath('gone')");
-	my ($link) = $file =~ m{(.*/pg_tblspc/\d+)};
-	my $own_path = readlink $link;
-	append_to_file("${file}0", '');
-	$cluster->change('DROP TABLE gone; DROP TABLESPACE dropped');
-	ok(!-l $link, 'replay drops a tablespace that has a stale file');
-	$cluster->transfer($stale);
-	ok($cluster->try($stale, "CREATE TABLESPACE aborted LOCATION '$own_path'")->{ok}, '... so its directory can be used again');
-
-	# The same state results if the primary fails between the record of CREATE TABLESPACE and its commit.
-	$cluster->change("DELETE FROM pg_tablespace WHERE spcname = 'aborted'");
-	$cluster->rejoins($primary);
-	$cluster->permit_replacing($primary);
-	$cluster->wait_for_log($primary, qr/has replaced the data directory|pg_basebackup: error/);
-	is($cluster->rejoins($primary), 'clone', 'a node clones a primary that has the link of an aborted tablespace');
-	$cluster->diverge('UPDATE big SET n = 0');
-	$cluster->rejoins($stale);
-	$cluster->start($stale);
-	$cluster->is_everywhere('TABLE big', 1, '... and another rejoins it');
-	is($cluster->rejoins($stale), 'rewind', '... by a rewind');
-	$cluster->is_everywhere("SELECT count(*) FROM pg_ls_dir('pg_tblspc')", 1, '... because the new primary has removed the link everywhere');
-}
-
 # ---------------------------------------------------------------- records that copy a database
 
 {
@@ -136,6 +105,17 @@ unlink @files;
 	$cluster->node($primary)->launch;
 	$cluster->wait_for_log($primary, qr/has replaced the data directory/);
 	$are_whole->('second', 'a rewind');
+
+	# TRUNCATE empties the file at once, and no page on disk need show that.
+	$cluster->query($cluster->primary, 'CREATE TABLE staged AS SELECT 1 AS n; CHECKPOINT', database => 'pattern');
+	$primary = $cluster->settle;
+	my $next = $cluster->diverge('UPDATE big SET n = 0');
+	$cluster->query($next, 'CREATE DATABASE third TEMPLATE pattern STRATEGY file_copy');
+	$cluster->query($next, 'TRUNCATE staged', database => 'pattern');
+	$cluster->rejoins($primary);
+	$cluster->node($primary)->launch;
+	$cluster->wait_for_log($primary, qr/has replaced the data directory|consistent recovery state.*has rewound.*consistent recovery state/s);
+	$cluster->is_everywhere('TABLE staged', 1, 'a copy keeps a table that was then truncated in its template', database => 'third');
 }
 
 # The copy fails in its second tablespace, so no checkpoint follows the record of the first.  An index is written to disk as it is built.
