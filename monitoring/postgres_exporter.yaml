@@ -207,6 +207,17 @@ paxoskv_wal:
     - retention_limit_bytes: {usage: GAUGE, description: "How much WAL this node would retain for the others"}
     - archiving_fails: {usage: GAUGE, description: "1 on a primary that fails to archive its WAL"}
 
+paxoskv_failover:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+      coalesce(expected_ms / 1000::float8, 'NaN') AS expected_seconds, coalesce(awaited_id, 0) AS awaited_node
+    FROM paxoskv.stat_failover
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "paxoskv.node_id"}
+    - expected_seconds: {usage: GAUGE, description: "How long a failover would take now, or NaN if too few voters are running"}
+    - awaited_node: {usage: GAUGE, description: "ID of the voter for whose replay it would wait, or 0"}
+
 paxoskv_transfer:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, role AS direction,

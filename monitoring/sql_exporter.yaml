@@ -161,6 +161,15 @@ jobs:
             coalesce(retention_limit_bytes, 'NaN'::float8) AS retention_limit_bytes, archiving_fails::int AS archiving_fails
           FROM paxoskv.stat_physical
           WHERE node_id = current_setting('paxoskv.node_id')::int
+      - name: paxoskv_failover
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id]
+        values: [expected_seconds, awaited_node]
+        allow_zero_rows: true
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+            coalesce(expected_ms / 1000::float8, 'NaN') AS expected_seconds, coalesce(awaited_id, 0) AS awaited_node
+          FROM paxoskv.stat_failover
       - name: paxoskv_transfer
         help: "see postgres_exporter.yaml"
         labels: [cluster_name, node_id, direction]

@@ -1681,6 +1681,24 @@ REVOKE ALL ON paxoskv.stat_physical FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_stat_physical() TO pg_monitor;
 GRANT SELECT ON paxoskv.stat_physical TO pg_monitor;
 
+CREATE FUNCTION paxoskv.read_stat_failover()
+RETURNS TABLE (expected_ms bigint, replay_ms bigint, awaited_id integer)
+AS 'MODULE_PATHNAME', 'paxoskv_read_stat_failover'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 1;
+
+CREATE VIEW paxoskv.stat_failover AS SELECT * FROM paxoskv.read_stat_failover();
+
+COMMENT ON FUNCTION paxoskv.read_stat_failover() IS 'the row of paxoskv.stat_failover';
+COMMENT ON VIEW paxoskv.stat_failover IS 'in physical mode, how long a failover would take now; NULL if too few voters are running';
+COMMENT ON COLUMN paxoskv.stat_failover.expected_ms IS 'paxoskv.primary_timeout plus replay_ms';
+COMMENT ON COLUMN paxoskv.stat_failover.replay_ms IS 'how long the slowest voter that an election needs would take to replay its WAL';
+COMMENT ON COLUMN paxoskv.stat_failover.awaited_id IS 'node ID of that voter';
+
+REVOKE ALL ON FUNCTION paxoskv.read_stat_failover() FROM PUBLIC;
+REVOKE ALL ON paxoskv.stat_failover FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION paxoskv.read_stat_failover() TO pg_monitor;
+GRANT SELECT ON paxoskv.stat_failover TO pg_monitor;
+
 CREATE FUNCTION paxoskv.read_pins()
 RETURNS TABLE (pid integer, reason text)
 AS 'MODULE_PATHNAME', 'paxoskv_read_pins'

@@ -19,6 +19,7 @@
 #include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
 #include "engines/physical/rejoin.h"
+#include "engines/physical/replay.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/statements.h"
 #include "engines/physical/switchover.h"
@@ -57,6 +58,7 @@ static void start_server(void)
 {
 	postmaster_start();
 	receiver_install();
+	replay_install();
 	physical_wrap_redo();
 	tablespaces_wrap_redo();
 	data_files_wrap_redo();
@@ -176,4 +178,5 @@ const Replicator physical_replicator = {
 	.transfer = switchover_request,
 	.read_term = board_read_term,
 	.describe_member = condition_of_member,
+	.find_awaited = replay_find_awaited,
 };

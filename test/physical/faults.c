@@ -142,7 +142,7 @@ static bool may_damage(const struct node *victim, bool loses_log)
 	if (world.is_ruinous)
 		return true;
 	EACH_NODE (node)
-		if (node != victim && node->store != 0 && is_intact(node))
+		if (node != victim && node != world.cramped && node->store != 0 && is_intact(node))
 		{
 			intact |= 1u << control_place(control, node->id);
 			intact_ids |= 1u << node->id;

@@ -102,6 +102,7 @@ static void choose_theme(uint64_t seed)
 	world.has_pulses = chance(50);
 	/* PostgreSQL resets all unlogged tables before it ends recovery. */
 	world.promotion_ms = seed % 32 == 31 ? 5 * DEFAULT_TIMEOUT_MS : 0;
+	world.cramped = seed % 8 == 5 ? &world.nodes[seed / 8 % 3] : NULL;
 }
 
 /* The seed's data may have a history of its own, and the others may begin as copies of it. */

@@ -131,6 +131,13 @@ static void rivals(void)
 	EXPECT(claim_delay_ms() == 0);
 	facts.is_stopping = true;
 	EXPECT(ask() == 0);
+
+	/* U37: so does one whose vote is late. */
+	start_in_vacant_term();
+	vote(3, CANDIDACY, END_LSN);
+	step();
+	facts.now_ms += 2 * TIMEOUT_MS;
+	EXPECT(claim_delay_ms() == 300);
 }
 
 static void start_after_transfer(uint32_t successor, uint32_t flags)
@@ -310,6 +317,13 @@ static void unused_history_file(void)
 	facts.verdict = VERDICT_DIVERGED;
 	EXPECT(park_with_history_file() == ACTION_FORGET);
 
+	/* A restart would only lead to the same verdict. */
+	start_under_primary();
+	facts.verdict = VERDICT_TOO_OLD;
+	park_with_history_file();
+	publish(CONTROL_REPORT);
+	EXPECT(step() == ACTION_CLONE && reports(REPORT_VOTES));
+
 	/* Replay may only have stopped short, so this is no proof of damage yet. */
 	start_under_primary();
 	stock.acknowledged = (struct wal_position){1, END_LSN + 1};
@@ -351,6 +365,61 @@ static void rewind_waits(void)
 	EXPECT(step() == ACTION_REWIND);
 	start_diverged();
 	EXPECT(step_after(5 * TIMEOUT_MS) == ACTION_REWIND);
+}
+
+static void report_divergence(uint32_t id)
+{
+	vote(id, CANDIDACY, END_LSN + 1);
+}
+
+/* Returns how long node 2 waits before it rewinds. */
+static uint64_t rewind_delay_ms(uint32_t live)
+{
+	uint64_t delay_ms = 0;
+
+	start(2);
+	facts.live = live;
+	facts.verdict = VERDICT_DIVERGED;
+	stock.replayed.lsn = ++stock.needed.lsn;
+	park();
+	publish(CONTROL_REPORT);
+	for (; step() != ACTION_REWIND && delay_ms < 100 * TIMEOUT_MS; facts.now_ms += TIMEOUT_MS)
+		delay_ms += TIMEOUT_MS;
+	return delay_ms;
+}
+
+static void elect_among_diverged(uint32_t n_voters, uint32_t n_members, uint32_t primary_id,
+								 uint32_t diverged_id)
+{
+	form(n_voters, n_members);
+	elect(primary_id);
+	report_divergence(diverged_id);
+}
+
+/* U15: nodes whose absence would cost the log its majority rewind one at a time, and the first one does not wait for the others. */
+static void rewinds_take_turns(void)
+{
+	elect_among_diverged(3, 3, 1, 3);
+	EXPECT(rewind_delay_ms(0x07) == 0);
+	elect_among_diverged(3, 3, 3, 1);
+	EXPECT(rewind_delay_ms(0x07) == 5 * TIMEOUT_MS);
+	elect_among_diverged(3, 3, 1, 3);
+	EXPECT(rewind_delay_ms(0x03) == 30 * TIMEOUT_MS);
+	elect_among_diverged(3, 4, 1, 4);
+	EXPECT(rewind_delay_ms(0x03) == 0);
+	elect_among_diverged(5, 5, 3, 1);
+	renew(END_LSN);
+	EXPECT(rewind_delay_ms(0x1f) == 0);
+
+	/* A position says nothing about a later term, or while there is no fork. */
+	elect_among_diverged(3, 3, 1, 3);
+	EXPECT(control_has_diverged(control, 2));
+	end_term(0);
+	report_divergence(3);
+	EXPECT(!control_has_diverged(control, 2));
+	elect_among_diverged(3, 3, 1, 3);
+	control->term++;
+	EXPECT(!control_has_diverged(control, 2));
 }
 
 /* U16: a rewind also needs a sound disk, a pause after the last attempt, a primary, and a report of the position in its term. */
@@ -400,6 +469,62 @@ static void clone_attempts(void)
 	EXPECT(step() == ACTION_CLONE);
 }
 
+static void report_ready(uint32_t id, uint64_t lsn)
+{
+	report(id,
+		   (struct control_report){.flags = REPORT_IS_READY, .system_id = SYSTEM_ID, .position = {2, lsn}});
+}
+
+/* The node has acknowledged WAL of the current term, and its clone has failed for lack of space. */
+static void start_cramped(uint32_t n_voters)
+{
+	establish(n_voters, n_voters);
+	start(2);
+	stock.is_replaceable = true;
+	stock.acknowledged = (struct wal_position){2, END_LSN};
+	EXPECT(park() == ACTION_CLONE);
+	facts.stock = &stock;
+	facts.needs_room = true;
+	facts.clone = JOB_FAILED;
+}
+
+/* U40: a node makes room for a clone only if a majority of the others has its WAL, or if its data is not the cluster's. */
+static void discarding(void)
+{
+	start_cramped(3);
+	report_ready(3, END_LSN);
+	facts.clone = JOB_PENDING;
+	EXPECT(step() == ACTION_NONE);
+	facts.clone = JOB_FAILED;
+	EXPECT(step() == ACTION_DISCARD);
+	start_cramped(3);
+	report_ready(3, END_LSN);
+	facts.needs_room = false;
+	EXPECT(step() == ACTION_STOP_CLONE);
+	start_cramped(3);
+	report_ready(3, END_LSN - 1);
+	EXPECT(step() == ACTION_STOP_CLONE);
+	start_cramped(4);
+	report_ready(3, END_LSN);
+	report_ready(4, END_LSN);
+	announce(0x03);
+	EXPECT(step() == ACTION_STOP_CLONE);
+	start_cramped(3);
+	stock.system_id++;
+	EXPECT(step() == ACTION_DISCARD);
+	start_cramped(3);
+	stock.system_id++;
+	stock.is_replaceable = false;
+	EXPECT(step() == ACTION_STOP_CLONE);
+
+	/* A copy is tried first. */
+	establish(3, 3);
+	start(2);
+	stock.system_id++;
+	stock.is_replaceable = facts.needs_room = true;
+	EXPECT(park() == ACTION_CLONE);
+}
+
 const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(restarted_primary),
 											 SCENARIO(candidacy),
@@ -417,6 +542,8 @@ const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(unused_history_file),
 											 SCENARIO(foreign_data),
 											 SCENARIO(rewind_waits),
+											 SCENARIO(rewinds_take_turns),
 											 SCENARIO(rewind_prerequisites),
 											 SCENARIO(clone_attempts),
+											 SCENARIO(discarding),
 											 {0}};

@@ -57,6 +57,7 @@ struct notes
 	struct wal_position acknowledged;
 	struct wal_position synced; /* what a power loss leaves of that */
 	struct wal_position excused;
+	uint32_t n_rewinds; /* how many were ordered since the node last streamed */
 };
 
 /* A sender can outlive its receiver, and an acknowledgment can be on its way for that long. */
@@ -93,6 +94,7 @@ struct server
 	uint64_t stop_ms;               /* from then on, a primary writes only its shutdown checkpoint */
 	bool has_last_checkpoint;
 	bool has_joined;
+	uint64_t rewind_due_ms;
 
 	Wal replayed;
 	enum receiver_state receiver;
@@ -160,6 +162,8 @@ struct node
 	uint64_t rewind_term;
 	struct data rewound; /* the result of the rewind under way, if it has a system ID */
 	struct server server;
+	uint32_t n_restarts; /* since the faults have ended */
+	uint32_t n_copies;   /* likewise: rewinds and clones */
 };
 
 struct entry
@@ -199,6 +203,7 @@ struct world
 	uint32_t write_percent;
 	uint32_t timeout_ms;
 	bool has_pulses;
+	struct node *cramped; /* its disk has no room for a second copy of the data; or NULL */
 
 	/* The oracle's */
 	Wal shown;
@@ -234,6 +239,9 @@ void oracle_receive(const struct node *node, Wal record);
 void oracle_order_rewind(const struct node *node);
 void oracle_rewind(const struct node *node);
 void oracle_clone(const struct node *node);
+void oracle_discard(const struct node *node);
+void oracle_restart(struct node *node);
+void oracle_copy(struct node *node);
 void oracle_vote(const struct node *node);
 void oracle_transfer(uint32_t primary_id, uint64_t request_slot);
 void oracle_leases(void);
@@ -253,6 +261,7 @@ void log_plan_members(struct node *node, struct steward_facts *facts);
 /* stream.c */
 struct wal_stock stock_of(const struct node *node);
 bool serves_term(const struct node *source, uint64_t term, const struct node *client);
+bool lacks_room(const struct node *node);
 void flush_wal(struct node *node);
 void run_standby(struct node *node);
 void run_primary(struct node *node);

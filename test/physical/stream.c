@@ -100,9 +100,13 @@ static void connect_receiver(struct node *node)
 		return;
 	server->verdict = judge(primary, &stock);
 	server->verdict_term = server->verdict != VERDICT_NONE ? server->source_term : 0;
+	/* The receiver fetches the history files before it asks for WAL. */
+	if (server->verdict == VERDICT_TOO_OLD)
+		node->data.newest_timeline = primary->data.newest_timeline;
 	if (server->verdict != VERDICT_NONE || (server->upstream = admit(primary, node)) == NULL)
 		return;
 	server->receiver = RECEIVER_STREAMING;
+	node->notes.n_rewinds = 0;
 	server->connection = server->upstream->connection;
 	server->upstream->in_transit_lsn = stock.replayed.lsn;
 	node->data.newest_timeline = primary->data.newest_timeline;
@@ -176,12 +180,19 @@ static void promote(struct node *node)
 	server->is_primary = true;
 }
 
+/* With fewer than three voters, only an operator can help such a node, and is taken to have done so when the faults end. */
+bool lacks_room(const struct node *node)
+{
+	return node == world.cramped && node->data.system_id == world.control.system_id &&
+		   (!world.is_calm || (world.control.voters.size >= 3 && world.control.next_voters.size >= 3));
+}
+
 static void copy_primary(struct node *node)
 {
 	struct server *server = &node->server;
 	const struct data *source = &server->source->data;
 
-	if (!serves_term(server->source, server->source_term, node))
+	if (!serves_term(server->source, server->source_term, node) || lacks_room(node))
 		server->clone = JOB_FAILED;
 	else if (chance(10))
 	{

@@ -127,6 +127,17 @@ static void test_primary(void)
 	view.servers[1].live = false;
 	is_text(step(), "1 2x 3 4 5 led by 1", "a dead one needs no force");
 
+	begin(3);
+	view.needs_primary = true;
+	view.primary_id = 1;
+	declare(2, false);
+	declare(4, true);
+	view.servers[1].live = false;
+	view.servers[1].may_return = true;
+	is_text(step(), "nothing", "a voter that is restarting stays until its replacement votes");
+	view.servers[1].may_return = false;
+	is_text(step(), "1 2x 3 led by 1", "but not after a long silence");
+
 	begin_with_primary(0);
 	config.members[4].learner = true;
 	is_text(step(), "1 2 3 4 5 led by 1", "a possible successor gets its vote without a primary");

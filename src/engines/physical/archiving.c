@@ -120,6 +120,12 @@ void archiving_take_over(const struct control *control)
 	pg_atomic_write_u64(&physical_board->archived_lsn, first * wal_segment_size);
 }
 
+bool archiving_has_earlier_wal(const struct control *control)
+{
+	return control->archived_lsn != 0 &&
+		   control->archived_lsn / wal_segment_size < control->fork.lsn / wal_segment_size;
+}
+
 /* ---------------------------------------------------------------- fetching */
 
 /* A file of that name can also be a recycled one, or another system's. */

@@ -14,5 +14,7 @@ extern void archiving_take_over(const struct control *control);
 extern void archiving_follow(void);
 /* Before an immediate shutdown of a primary.  The first call ends the current segment.  Returns whether that has been archived. */
 extern bool archiving_finish(void);
+/* Whether the archive lacks segments from before this term.  The primary may then need another node's copy of them. */
+extern bool archiving_has_earlier_wal(const struct control *control);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_ARCHIVING_H */

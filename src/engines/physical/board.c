@@ -10,6 +10,7 @@
 #include "engines/physical/node_file.h"
 #include "paxos/control.h"
 #include "store/catalog/policy_rows.h"
+#include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
@@ -17,12 +18,18 @@
 StaticAssertDecl(CONTROL_BYTES_MAX <= CONTROLLER_BYTES_MAX,
 				 "the consensus worker must have room for the state");
 
+#define RESTART_PATIENCE_MS (60 * 1000)
+#define REWIND_PATIENCE_MS (60 * 60 * 1000)
+
 PhysicalBoard *physical_board = NULL;
 
 /* In the consensus worker, which may be folding old entries again after a restart. */
 static struct control folded;
 static bool has_changed = true;
 static Mailbox proposed;
+/* By place, when a command of that member was last folded; and when the places last changed. */
+static uint64 heard_ms[PAXOS_MAX_MEMBERS];
+static uint64 configured_ms = 0;
 
 void control_assert_failed(const char *condition, const char *file, int line)
 {
@@ -53,7 +60,12 @@ void physical_board_attach(void)
 	pg_atomic_init_u64(&board->keep_lsn, 0);
 	pg_atomic_init_u64(&board->archived_lsn, 0);
 	pg_atomic_init_u64(&board->missing_lsn, 0);
+	pg_atomic_init_u64(&board->clone_lacks_bytes, 0);
+	pg_atomic_init_u32(&board->clone_needs_room, 0);
+	pg_atomic_init_u32(&board->replay_procno, (uint32) NO_PROC);
 	pg_atomic_init_u32(&board->is_disk_full, 0);
+	pg_atomic_init_u32(&board->refuses_writes, 0);
+	pg_atomic_init_u32(&board->commit_delay_ms, 0);
 	pg_atomic_init_u32(&board->is_stopping, 0);
 	pg_atomic_init_u64(&board->preference_slot, 0);
 	pg_atomic_init_u64(&board->role_checked_ms, 0);
@@ -170,12 +182,14 @@ bool board_has_earlier_keys(void)
 void board_begin(const struct paxos_config *config)
 {
 	control_init(&folded, config);
+	configured_ms = clock_ms();
 }
 
 bool board_decode(const uint8 *bytes, uint32 length, uint64 *slot, struct paxos_config *config)
 {
 	if (!control_decode(&folded, bytes, length))
 		return false;
+	configured_ms = clock_ms();
 	*slot = folded.slot;
 	*config = folded.config;
 	return true;
@@ -190,7 +204,10 @@ static void fold_command(const struct entry_header *header, const struct operati
 {
 	uint8 bytes[CONTROL_COMMAND_BYTES_MAX];
 	struct control_command command;
+	int place = control_place(&folded, header->node_id);
 
+	if (place >= 0)
+		heard_ms[place] = clock_ms();
 	/* Skipping a command that other nodes understand would let the states differ. */
 	if (put->value_length > 2 * sizeof(bytes) ||
 		!control_command_decode(&command, bytes,
@@ -232,7 +249,10 @@ void board_fold(uint64 slot, const struct paxos_entry *entry)
 	if (!entry_decode_header(entry, &header))
 		return;
 	if (header.kind == ENTRY_STOP_SIGN && stop_sign_decode(entry, &next) == DECODE_OK)
+	{
 		control_reconfigure(&folded, &next);
+		configured_ms = clock_ms();
+	}
 	else if (header.kind != ENTRY_COMMAND || command_open(&reader, entry) != DECODE_OK ||
 			 command_next(&reader, &put) != DECODE_OK)
 		return;
@@ -296,6 +316,14 @@ void board_command_is_done(void)
 
 /* ---------------------------------------------------------------- membership */
 
+/* G4: every member that runs reports regularly.  One that has been silent for less than this is probably restarting. */
+static bool may_return(int place)
+{
+	uint64 patience_ms = control_has_diverged(&folded, place) ? REWIND_PATIENCE_MS : RESTART_PATIENCE_MS;
+
+	return clock_ms() < Max(heard_ms[place], configured_ms) + patience_ms;
+}
+
 /*
  * U11: an announcement ends all senders.  A next voter that was ready before still counts as ready, or the plan would withdraw every
  * announcement while the standbys reconnect.
@@ -317,6 +345,7 @@ void board_adjust_plan(struct plan_view *view)
 
 		if (place < 0 || server->node_id == folded.primary_id)
 			continue;
+		server->may_return = may_return(place);
 		ready |= (uint32) control_has_flag(&folded, place, REPORT_IS_READY) << place;
 		server->caught_up &= (ready >> place & 1) != 0;
 		if (folded.nodes[place].report.system_id != folded.system_id)

@@ -7,10 +7,12 @@
  *	 steward_worker.c	gathers the facts for those decisions, and carries them out
  *	 switchover.c		paxos_transfer_primary(), and the drain that precedes a transfer
  *	 wal_keeper.c		retains WAL for the other members, and does whatever else may wait for a disk
+ *	 disk_space.c		full disks, the space that unarchived WAL takes, and the room for a clone
  *	 condition.c		what the health checks need to know about this node and the other members
  *	 login_prober.c		makes the logins that a failover and the relay would need, at each other voter
  *	 access.c			decides from their results which nodes the others could follow
  *	 receiver.c			the WAL receiver's connection, and the fence
+ *	 replay.c			clears the way for replay, and estimates and limits its backlog
  *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
  *	 timelines.c		timeline history files, and promotion
  *	 archiving.c		keeps the WAL archive complete across changes of the primary
@@ -24,7 +26,7 @@
  *	 rejoin.c			rewinds the data directory, or replaces it with a clone
  *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
  *	 tablespaces.c		keeps the links in pg_tblspc in line with the cluster's tablespaces
- *	 database_copies.c	keeps replay from copying a database whose source has changed
+ *	 database_copies.c	keeps replay from copying a database whose source may have changed
  *	 tunnel.c			runs pg_rewind and pg_basebackup against the primary, with the cluster's credentials
  */
 #ifndef PAXOSKV_ENGINES_PHYSICAL_BOARD_H
@@ -105,11 +107,20 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 blocker;  /* the process that has made the last drain fail */
 	pg_atomic_uint32 is_cloning;
 
+	/* Written by the job that clones, and reset by the steward. */
+	pg_atomic_uint64 clone_lacks_bytes;
+	pg_atomic_uint32 clone_needs_room; /* see struct steward_facts */
+
+	/* Written by the startup process. */
+	pg_atomic_uint32 replay_procno; /* NO_PROC until replay has begun */
+
 	/* Written by the WAL keeper. */
 	pg_atomic_uint64 keep_lsn;     /* on a standby, also by replay */
 	pg_atomic_uint64 archived_lsn; /* the steward sets it first, at the promotion */
 	pg_atomic_uint64 missing_lsn;  /* only by the steward: this node lacks the unarchived WAL before that */
-	pg_atomic_uint32 is_disk_full;
+	pg_atomic_uint32 is_disk_full; /* on the primary, only if a successor would have more room */
+	pg_atomic_uint32 refuses_writes;
+	pg_atomic_uint32 commit_delay_ms;
 	pg_atomic_uint32 is_stopping;
 
 	/* Written by the consensus worker: the last slot that has set a preference. */

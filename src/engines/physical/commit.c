@@ -34,6 +34,7 @@
 #include "engines/physical/commit.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
+#include "engines/physical/replay.h"
 #include "engines/physical/senders.h"
 #include "libs/command/conversation.h"
 #include "serving/session/effects.h"
@@ -327,6 +328,7 @@ void physical_check_commit(XactEvent event)
 {
 	if (!physical_needs_quorum(event))
 		return;
+	replay_pace_commit();
 	(void) term_begin_write("commit");
 	if (session_status.ticket != 0)
 		pin_if_unlogged();

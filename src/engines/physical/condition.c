@@ -183,6 +183,8 @@ void condition_measure(void)
 	else if (archiving_fails(Max(promoted_at, PgStartTime)))
 		vitals |= VITAL_ARCHIVING_FAILS;
 	vitals |= access_own_vitals(physical_read_control());
+	if (pg_atomic_read_u32(&physical_board->refuses_writes) != 0)
+		vitals |= VITAL_REFUSES_WRITES;
 	find_idle_slot();
 	pg_atomic_write_u32(&board->physical, vitals);
 	pg_atomic_write_u64(&board->replay_lag_ms, lag_ms);
@@ -191,19 +193,12 @@ void condition_measure(void)
 
 /* ---------------------------------------------------------------- any member */
 
-/* U16: a node reports the end of its WAL before it rewinds. */
-static bool has_diverged(const struct control *control, const struct control_report *report)
-{
-	return control->primary_id != 0 && report->term == control->term &&
-		   report->position.timeline < control->term && position_is_before(control->fork, report->position);
-}
-
 static MemberState state_of(const struct control *control, int place, uint32 vitals)
 {
 	const struct control_report *report = &control->nodes[place].report;
 
 	if (vitals == 0 || (physical_live_places(control) >> place & 1) == 0)
-		return has_diverged(control, report) ? MEMBER_REWINDING : MEMBER_DOWN;
+		return control_has_diverged(control, place) ? MEMBER_REWINDING : MEMBER_DOWN;
 	if (control->config.members[place].node_id == control->primary_id)
 		return MEMBER_PRIMARY;
 	if ((vitals & VITAL_CLONES) != 0)
@@ -211,6 +206,9 @@ static MemberState state_of(const struct control *control, int place, uint32 vit
 	if ((vitals & VITAL_STREAMS) != 0 && control->primary_id != 0 &&
 		!control_has_flag(control, place, REPORT_IS_CUT_OFF))
 		return (vitals & VITAL_CATCHES_UP) != 0 ? MEMBER_CATCHING_UP : MEMBER_STREAMING;
+	/* Without a primary to clone, the cluster may be waiting for this node's vote. */
+	if (control->primary_id == 0 && control_has_flag(control, place, REPORT_IS_DAMAGED))
+		return MEMBER_LOST_WAL;
 	/* Only a node that is fenced knows what it has. */
 	if (!control_has_flag(control, place, REPORT_VOTES | REPORT_IS_DAMAGED) ||
 		control_has_flag(control, place, REPORT_IS_REPLACEABLE))
@@ -219,7 +217,7 @@ static MemberState state_of(const struct control *control, int place, uint32 vit
 		return MEMBER_FOREIGN_DATA;
 	if (control_has_flag(control, place, REPORT_IS_DAMAGED))
 		return MEMBER_LOST_WAL;
-	return has_diverged(control, report) ? MEMBER_REWINDING : MEMBER_WAITING;
+	return control_has_diverged(control, place) ? MEMBER_REWINDING : MEMBER_WAITING;
 }
 
 WalMember condition_of_member(uint32 node_id, uint32 vitals)

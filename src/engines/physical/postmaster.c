@@ -26,7 +26,9 @@
 #include "storage/lock.h"
 #include "storage/pmsignal.h"
 #include "utils/guc.h"
+#include "utils/timestamp.h"
 
+#include "engines/physical/disk_space.h"
 #include "engines/physical/local_wal.h"
 #include "engines/physical/member_guard.h"
 #include "engines/physical/node_file.h"
@@ -37,11 +39,13 @@
 #include "store/shared/settings.h"
 #include "store/shared/vitals.h"
 
-/* Set in the environment of a postmaster that has restarted itself. */
+/* Set in the environment of a postmaster that has restarted itself, to the last two fields of Restarts. */
 #define RESTARTED "PAXOSKV_RESTARTED"
 #define LOWER_SIGNAL_FILE "paxoskv_lower.signal"
 #define POLL_MS 20
 #define FAILURE_PAUSE_MS 1000
+/* The pause grows with each failure, so this many take ten seconds. */
+#define FAILURES_MAX 4
 /* A new postmaster has to write postmaster.pid before it loads this library, and exits for good if it cannot. */
 #define RESTART_DISK_BYTES (1024 * 1024)
 /* The postmaster itself has only a few files, and one socket for each address. */
@@ -56,7 +60,9 @@ typedef struct Restarts
 	volatile unsigned int
 		limit_s; /* if not 0, the restart's shutdown becomes an immediate one after that time */
 	volatile bool has_run;
-	pthread_mutex_t life; /* see postmaster_is_alive() */
+	pthread_mutex_t life;    /* see postmaster_is_alive() */
+	volatile int n_failures; /* how often in a row recovery has failed before the end of the WAL */
+	int lacked_space;        /* whether the disk was full at the last of those */
 } Restarts;
 
 static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
@@ -66,6 +72,7 @@ static pthread_mutex_t life_while_held;
 static volatile sig_atomic_t is_stopped = false;
 static struct sigaction server_actions[NSIG];
 static int n_lives = 0;
+static Hold hold = HOLD_NONE;
 static char **arguments;
 static int first_output[2];
 /* The value of NOTIFY_SOCKET, or NULL, and its first character. */
@@ -150,7 +157,9 @@ static void execute_again(long pause_ms)
 		return;
 	if (notify_socket != NULL)
 		notify_socket[0] = notify_start;
-	(void) setenv(RESTARTED, "1", 1);
+	(void) setenv(RESTARTED,
+				  restarts != NULL ? psprintf("%d %d", restarts->n_failures, restarts->lacked_space) : "0 0",
+				  1);
 	/* The logging collector exits once its pipe is closed. */
 	(void) dup2(first_output[0], STDOUT_FILENO);
 	(void) dup2(first_output[1], STDERR_FILENO);
@@ -159,6 +168,11 @@ static void execute_again(long pause_ms)
 	(void) execv(my_exec_path, arguments);
 	write_stderr("could not execute \"%s\": %m\n", my_exec_path);
 	_exit(1);
+}
+
+static bool has_had_wal(void)
+{
+	return node_file != NULL && node_file->acknowledged.timeline != 0;
 }
 
 /*
@@ -173,7 +187,15 @@ static void at_exit(int code, Datum argument)
 		member_guard_repair();
 	if (restarts->requester != 0)
 		execute_again(0);
-	else if (code != 0 && ((restarts->has_run && restart_after_crash) || postmaster_lacks_resources()))
+	else if (code != 0 && postmaster_lacks_resources())
+		execute_again(FAILURE_PAUSE_MS);
+	/* PostgreSQL sets the start time just before it launches the startup process, so any earlier failure has another cause. */
+	else if (code != 0 && restart_after_crash && PgStartTime != 0 && has_had_wal())
+	{
+		restarts->lacked_space = disk_is_full(2);
+		execute_again(Min(++restarts->n_failures, FAILURES_MAX) * FAILURE_PAUSE_MS);
+	}
+	else if (code != 0 && restart_after_crash && restarts->has_run)
 		execute_again(FAILURE_PAUSE_MS);
 }
 
@@ -225,6 +247,39 @@ static void prepare_restarts(void)
 void postmaster_note_running(void)
 {
 	restarts->has_run = true;
+}
+
+void postmaster_note_replayed(void)
+{
+	restarts->n_failures = 0;
+}
+
+Hold postmaster_hold(void)
+{
+	return hold;
+}
+
+/*
+ * U39: another attempt would fail in the same way, and too fast for the workers to do anything.  So this start holds recovery back, in the
+ * command that a standby runs before it reads any WAL.  The node then takes part in the log, and can report the problem or stage a clone.
+ */
+static void hold_recovery_if_it_fails(void)
+{
+	const char *failures = getenv(RESTARTED);
+	int n_failures = 0;
+
+	if (failures == NULL || sscanf(failures, "%d %d", &n_failures, &restarts->lacked_space) != 2)
+		return;
+	/* After a hold, recovery gets one more attempt. */
+	restarts->n_failures = Min(n_failures, FAILURES_MAX - 1);
+	if (n_failures < FAILURES_MAX)
+		return;
+	hold = restarts->lacked_space ? HOLD_FOR_SPACE : HOLD_FOR_CLONE;
+	SetConfigOption("restore_command", "exec sleep 2147483647", PGC_POSTMASTER, PGC_S_OVERRIDE);
+	ereport(LOG, (errmsg("paxoskv is suspending recovery, because it has failed repeatedly"),
+				  hold == HOLD_FOR_SPACE
+					  ? errdetail("It will resume when the disk has room.")
+					  : errdetail("The node will clone the primary, or retry if that is impossible.")));
 }
 
 void postmaster_restart_cleanly(unsigned int limit_s)
@@ -448,6 +503,7 @@ void postmaster_start(void)
 	override_settings();
 	prepare_restarts();
 	restarts->has_run = getenv(RESTARTED) != NULL;
+	hold_recovery_if_it_fails();
 }
 
 void postmaster_start_as_standby(void)

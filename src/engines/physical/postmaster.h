@@ -8,6 +8,14 @@
 
 #include "pg_compat.h"
 
+/* U39: why this run of the server does not begin its recovery. */
+typedef enum Hold
+{
+	HOLD_NONE,
+	HOLD_FOR_SPACE,
+	HOLD_FOR_CLONE
+} Hold;
+
 /* While the library is preloaded.  U26: whether the server is being restored from a backup, or has been, and must run without paxoskv. */
 extern bool postmaster_runs_restored_data(void);
 /* Likewise.  If a rejoin is pending, this carries it out and starts over. */
@@ -20,6 +28,9 @@ extern bool postmaster_is_alive(void);
 
 /* The rest is for workers.  From now on, the server starts again even after a failure that ends the postmaster. */
 extern void postmaster_note_running(void);
+/* Recovery has reached the end of the WAL, so its earlier failures no longer count. */
+extern void postmaster_note_replayed(void);
+extern Hold postmaster_hold(void);
 /* Whether replay needs higher settings than this server has.  A restart raises them. */
 extern bool postmaster_lacks_resources(void);
 /* Whether this standby needs a restart to replay, or to accept connections. */

@@ -7,8 +7,6 @@
  */
 #include "postgres.h"
 
-#include <signal.h>
-
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
@@ -16,7 +14,6 @@
 #include "miscadmin.h"
 #include "replication/walreceiver.h"
 #include "storage/ipc.h"
-#include "storage/procarray.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
 
@@ -26,7 +23,6 @@
 #include "engines/physical/board.h"
 #include "engines/physical/decoding.h"
 #include "engines/physical/node_file.h"
-#include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/timelines.h"
@@ -39,7 +35,6 @@
 
 #define RETRY_MIN_MS 10
 #define RETRY_MAX_MS 1000
-#define CANCEL_GRACE_MS 300
 /* A type byte and a length. */
 #define HEADER_BYTES 5
 #define READ_BYTES (256 * 1024)
@@ -477,58 +472,6 @@ void receiver_install(void)
 
 /* ---------------------------------------------------------------- for other processes */
 
-static bool is_of_class(uint32 event, uint32 class)
-{
-	return event >> 24 == class >> 24;
-}
-
-static bool is_replay_blocked(void)
-{
-	for (int i = MaxBackends; i < MaxBackends + NUM_AUXILIARY_PROCS; i++)
-	{
-		uint32 event = shmem_wait_event_of(i);
-
-		if (event == WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
-			event == WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE || is_of_class(event, PG_WAIT_LOCK) ||
-			is_of_class(event, PG_WAIT_BUFFERPIN))
-			return true;
-	}
-	return false;
-}
-
-/* Relays are in no transaction, so they are spared.  A reader that is waiting for its client ignores a cancel request. */
-void receiver_clear_way(void)
-{
-	static XLogRecPtr blocked_lsn = InvalidXLogRecPtr;
-	static uint64 blocked_ms = 0;
-	XLogRecPtr lsn = GetXLogReplayRecPtr(NULL);
-
-	/* Replay would fail at once.  The WAL keeper restarts the server instead. */
-	if (GetRecoveryPauseState() != RECOVERY_NOT_PAUSED && !postmaster_lacks_resources())
-		SetRecoveryPause(false);
-	if (!is_replay_blocked())
-		return;
-	if (lsn != blocked_lsn)
-		blocked_ms = clock_ms();
-	blocked_lsn = lsn;
-	for (VirtualTransactionId *reader = GetConflictingVirtualXIDs(InvalidTransactionId, InvalidOid);
-		 VirtualTransactionIdIsValid(*reader); reader++)
-	{
-		pid_t pid = CancelVirtualTransaction(*reader, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT);
-
-		if (pid != 0 && clock_ms() > blocked_ms + CANCEL_GRACE_MS)
-			(void) kill(pid, SIGTERM);
-	}
-}
-
-bool receiver_is_replay_waiting(void)
-{
-	for (int i = MaxBackends; i < MaxBackends + NUM_AUXILIARY_PROCS; i++)
-		if (shmem_wait_event_of(i) == WAIT_EVENT_RECOVERY_WAL_STREAM)
-			return true;
-	return false;
-}
-
 void receiver_fence(void)
 {
 	int procno;
@@ -539,7 +482,6 @@ void receiver_fence(void)
 	procno = board->procno;
 	SpinLockRelease(&board->mutex);
 	shmem_wake_proc(procno);
-	receiver_clear_way();
 }
 
 void receiver_follow(uint64 term, struct wal_position reach)
@@ -563,10 +505,12 @@ bool receiver_describe(struct steward_facts *facts)
 	facts->verdict = copy.verdict_term == facts->control->term ? copy.verdict : VERDICT_NONE;
 	facts->is_streaming = copy.is_streaming;
 	facts->received.lsn = GetWalRcvFlushRecPtr(NULL, &facts->received.timeline);
-	/* A slow disk here is no reason to blame the primary. */
-	facts->received_ms = copy.procno != NO_PROC && is_of_class(shmem_wait_event_of(copy.procno), PG_WAIT_IO)
-							 ? facts->now_ms
-							 : copy.received_ms;
+	/* A slow or full disk here is no reason to blame the primary. */
+	facts->received_ms =
+		(copy.procno != NO_PROC && shmem_wait_event_of(copy.procno) >> 24 == PG_WAIT_IO >> 24) ||
+				pg_atomic_read_u32(&physical_board->is_disk_full) != 0
+			? facts->now_ms
+			: copy.received_ms;
 	return copy.is_parked && copy.permit.term == 0;
 }
 

@@ -13,7 +13,6 @@
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "common/controldata_utils.h"
-#include "common/file_perm.h"
 #include "common/relpath.h"
 #include "common/string.h"
 #include "miscadmin.h"
@@ -21,6 +20,7 @@
 
 #include "pg_compat.h"
 #include "engines/physical/data_files.h"
+#include "engines/physical/disk_space.h"
 #include "engines/physical/local_wal.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/rejoin.h"
@@ -265,8 +265,7 @@ static bool prepare_tablespace(char *row)
 	char *path = strchr(row, ' ') + 1;
 
 	return file_exists(psprintf(TABLESPACES "/%u", atooid(row))) ||
-		   (!file_exists(file_join(path, TABLESPACE_VERSION_DIRECTORY)) &&
-			pg_mkdir_p(path, pg_dir_create_mode) == 0);
+		   (!file_exists(file_join(path, TABLESPACE_VERSION_DIRECTORY)) && file_try_make_directory(path));
 }
 
 /* These are only recycled files, which can take as much space as "max_wal_size". */
@@ -421,9 +420,11 @@ static RejoinPhase discard_data(void)
 	if (!tunnel_run(NULL, lappend(words, psprintf("--waldir=%s/" WAL_STAGE, DataDir))))
 		ereport(FATAL, (errmsg("paxoskv could not create an empty database in place of the discarded one")));
 	node_file->is_disowned = true;
-	ereport(LOG, (errmsg("paxoskv has discarded the data directory"),
-				  errdetail("It could not be recovered, or was changed outside the cluster. The node will "
-							"clone the primary.")));
+	ereport(
+		LOG,
+		(errmsg("paxoskv has discarded the data directory"),
+		 errdetail("It could not be recovered, was changed outside the cluster, or left no room for a copy. "
+				   "The node will clone the primary.")));
 	return REJOIN_MOVING;
 }
 
@@ -455,12 +456,46 @@ static char *map_tablespace(char *row)
 						errhint("Remove them, or create the symbolic link \"%s/" TABLESPACES
 								"/%u\" to an empty directory.",
 								DataDir, atooid(row))));
+	file_make_directory(location);
 	file_remove_tree(file_join(location, INNER_STAGE));
 	appendStringInfoString(option, "--tablespace-mapping=");
 	append_escaped(option, path);
 	appendStringInfoChar(option, '=');
 	append_escaped(option, file_join(location, INNER_STAGE));
 	return option->data;
+}
+
+static List *add_part(List *parts, ClonePart part)
+{
+	return lappend(parts, memcpy(palloc(sizeof(part)), &part, sizeof(part)));
+}
+
+/* U40: each attempt costs the primary a checkpoint, and would fill this node's disk.  This also returns false if the primary does not answer. */
+static bool has_room_for_clone(const struct control *control, List *tablespaces)
+{
+	List *parts = add_part(NIL, (ClonePart){XLOGDIR, XLOGDIR, 2 * (uint64) wal_segment_size});
+	uint64 other_bytes = 0;
+	List *sizes;
+	ListCell *cell;
+
+	if (!tunnel_query(control, "SELECT concat(oid, ' ', pg_tablespace_size(oid)) FROM pg_tablespace", &sizes))
+		return false;
+	foreach (cell, sizes)
+	{
+		uint64 bytes = strtou64(strchr(lfirst(cell), ' ') + 1, NULL, 10);
+		const char *location = NULL;
+		ListCell *row;
+
+		foreach (row, tablespaces)
+			if (atooid(lfirst(row)) == atooid(lfirst(cell)))
+				location = locate(lfirst(row));
+		if (location == NULL)
+			other_bytes += bytes;
+		else
+			parts = add_part(parts,
+							 (ClonePart){location, file_join(location, TABLESPACE_VERSION_DIRECTORY), bytes});
+	}
+	return disk_has_room_for_clone(add_part(parts, (ClonePart){"base", "base", other_bytes}));
 }
 
 /* A page with a bad checksum on the primary is no reason to leave the cluster without a standby. */
@@ -476,6 +511,8 @@ bool rejoin_stage_clone(const struct control *control)
 		return false;
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));
+	if (!has_room_for_clone(control, tablespaces))
+		return false;
 	if (tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums"))))
 		return true;
 	remove_stage();

@@ -24,6 +24,7 @@
 
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
+#include "engines/physical/disk_space.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/statements.h"
 #include "libs/command/version.h"
@@ -129,6 +130,7 @@ static void begin_write(void)
 {
 	if (RecoveryInProgress() || XactReadOnly)
 		return;
+	disk_check_write();
 	(void) term_begin_write("write");
 	/* SET outranks the server's override.  Without the counts, commit.c cannot tell whether the rows have gone to an unlogged table. */
 	if (!pgstat_track_counts)

@@ -23,11 +23,13 @@
 #include "engines/physical/access.h"
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
+#include "engines/physical/disk_space.h"
 #include "engines/physical/member_guard.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/receiver.h"
 #include "engines/physical/rejoin.h"
+#include "engines/physical/replay.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/switchover.h"
 #include "engines/physical/timelines.h"
@@ -55,12 +57,15 @@
 #define LAST_SEGMENT_MS 20000
 /* U23: how long a slow archiver or standby may hold up a former primary's restart, if the others can do without its vote. */
 #define HAND_OVER_S 60
+/* U39: unless the node is cloning, recovery is tried again after this time, because the operator may have removed the cause. */
+#define HOLD_MS 30000
 
 typedef struct StewardWorker
 {
 	struct steward steward;
 	struct steward_facts facts;
 	struct wal_stock stock;
+	uint64 started_ms;
 	uint64 reminded_ms;
 	uint64 rewind_due_ms;
 	uint64 stuck_ms;       /* see help_past_fork() */
@@ -109,6 +114,13 @@ static void take_stock(StewardWorker *worker)
 	/* U6: somebody has promoted this data while the extension was not loaded.  Its timeline would win the next election. */
 	if (node_file->term != 0 && stock->needed.timeline > node_file->term)
 		stock->system_id = 0;
+	/* U39: this is the same as an order to replace the data, so it must not apply to another system's. */
+	if (postmaster_hold() == HOLD_FOR_CLONE)
+	{
+		stock->is_replaceable |=
+			!steward_is_foreign(stock, worker->facts.control) && worker->facts.control->system_id != 0;
+		stock->is_consistent = false;
+	}
 	stock->newest_timeline = findNewestTimeLine(stock->needed.timeline);
 	worker->facts.stock = stock;
 }
@@ -137,15 +149,22 @@ static void describe_standby(StewardWorker *worker)
 	if (!position_equals(facts->position, worker->position))
 		facts->received_ms = facts->now_ms;
 	worker->position = facts->position;
-	if (is_parked && worker->steward.state != STEWARD_PROMOTING && worker->steward.state != STEWARD_CLONING)
+	if (is_parked)
+		postmaster_note_replayed();
+	if ((is_parked || postmaster_hold() == HOLD_FOR_CLONE) && worker->steward.state != STEWARD_PROMOTING &&
+		worker->steward.state != STEWARD_CLONING)
 		take_stock(worker);
 	/* The operator's order takes effect now, and not at the next election, which may need this node's vote. */
 	if (worker->steward.state == STEWARD_FOLLOWING && access(REPLACE_SIGNAL_FILE, F_OK) == 0)
 		receiver_fence();
 	watch_clone(worker);
 	facts->clone = worker->clone;
+	/* U26: the primary may have to fetch segments for the archive from this node. */
+	facts->needs_room = pg_atomic_read_u32(&physical_board->clone_needs_room) != 0 &&
+						!(archiving_has_earlier_wal(facts->control) &&
+						  node_file->acknowledged.lsn > facts->control->archived_lsn);
 	/* U20: the operator can withdraw the order until the clone is installed. */
-	if (worker->steward.stock.is_replaceable && !node_file->is_disowned &&
+	if (worker->steward.stock.is_replaceable && !node_file->is_disowned && postmaster_hold() == HOLD_NONE &&
 		access(REPLACE_SIGNAL_FILE, F_OK) != 0)
 		facts->clone = JOB_FAILED;
 	if (facts->is_streaming)
@@ -243,31 +262,59 @@ pg_noreturn static void restart(int signal_number, const char *reason)
 	postmaster_restart(signal_number);
 }
 
+static void clear_way(void)
+{
+	if (!replay_clear_way())
+		restart(SIGQUIT, "because a process that cannot be terminated is blocking its replay");
+}
+
 static void start_clone(StewardWorker *worker)
 {
 	const struct control *control = worker->facts.control;
 	const char *reason =
-		steward_is_foreign(&worker->steward.stock, control) ? "This node does not have the cluster's data."
+		postmaster_hold() != HOLD_NONE                        ? "This node's recovery keeps failing."
+		: steward_is_foreign(&worker->steward.stock, control) ? "This node does not have the cluster's data."
 		: steward_has_lost_wal(&worker->steward, &worker->facts) ? "This node has lost WAL that it once had."
 		: worker->facts.verdict == VERDICT_TOO_OLD ? "The primary no longer has the WAL that this node needs."
 												   : "This node's data cannot be rewound.";
 
 	ereport(LOG, (errmsg("paxoskv is cloning the primary, node %u", control->primary_id),
 				  errdetail_internal("%s", reason)));
-	physical_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
+	/* An attempt without enough space ends at once, and should not hide that cause meanwhile. */
+	if (pg_atomic_exchange_u64(&physical_board->clone_lacks_bytes, 0) == 0)
+		physical_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
+	pg_atomic_write_u32(&physical_board->clone_needs_room, 0);
 	worker->clone_job = tunnel_start_job(rejoin_stage_clone, control);
 	worker->clone = worker->clone_job > 0 ? JOB_PENDING : JOB_FAILED;
 }
 
 static void stop_clone(StewardWorker *worker)
 {
+	uint64 lacking = pg_atomic_read_u64(&physical_board->clone_lacks_bytes);
+
 	if (worker->clone_job > 0 && kill(-worker->clone_job, SIGKILL) == 0)
 		while (waitpid(-worker->clone_job, NULL, 0) > 0)
 			continue;
 	worker->clone_job = 0;
-	/* A rewind needs less space, and whatever has ruled it out may have passed. */
-	node_file->cannot_rewind = false;
-	physical_set_trouble("This node could not clone the primary, and will retry. See its server log.");
+	/* A rewind needs less space, and whatever has ruled it out may have passed.  But that must not keep the node from making room. */
+	node_file->cannot_rewind &= worker->facts.needs_room;
+	if (lacking != 0)
+	{
+		const char *trouble = psprintf("This node needs another " UINT64_FORMAT
+									   " MB of free disk space to clone the primary.%s",
+									   (lacking >> 20) + 1,
+									   pg_atomic_read_u32(&physical_board->clone_needs_room) != 0
+										   ? " It will delete its old data first, once a majority of the "
+											 "others has all of its WAL, and the archive too."
+										   : "");
+
+		ereport(LOG,
+				(errcode(ERRCODE_DISK_FULL), errmsg("paxoskv cannot clone the primary for lack of space"),
+				 errdetail_internal("%s", trouble)));
+		physical_set_trouble(trouble);
+	}
+	else
+		physical_set_trouble("This node could not clone the primary, and will retry. See its server log.");
 }
 
 static void promote(const struct steward *steward, const struct control *control)
@@ -335,6 +382,9 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 		case ACTION_INSTALL:
 			rejoin_order_install();
 			restart(SIGQUIT, "to install the clone");
+		case ACTION_DISCARD:
+			rejoin_order_discard();
+			restart(SIGQUIT, "to make room for a clone");
 		case ACTION_DISOWN:
 			node_file_note(worker->position);
 			node_file->is_disowned = true;
@@ -369,6 +419,7 @@ static void act(StewardWorker *worker, enum steward_action action)
 			break;
 		case ACTION_FENCE:
 			receiver_fence();
+			clear_way();
 			break;
 		case ACTION_FOLLOW:
 			worker->stuck_ms = 0;
@@ -448,6 +499,9 @@ static const char *find_obstacle(const StewardWorker *worker)
 	const struct control *control = worker->facts.control;
 	const struct wal_stock *stock = &worker->steward.stock;
 
+	if (postmaster_hold() != HOLD_NONE && control->primary_id == 0)
+		return "This node's recovery keeps failing, so it cannot vote until it has cloned a primary. See its "
+			   "server log.";
 	if (control->system_id == 0 && worker->facts.has_quorum &&
 		worker->facts.now_ms > worker->steward.entered_ms + worker->facts.timeout_ms)
 		return "The cluster waits until all voters but one have the file \"" REPLACE_SIGNAL_FILE
@@ -513,14 +567,25 @@ static void help_past_fork(StewardWorker *worker)
 {
 	const struct steward_facts *facts = &worker->facts;
 
-	receiver_clear_way();
+	clear_way();
 	if (node_file->acknowledged.timeline != facts->control->term ||
-		!position_equals(facts->position, facts->control->fork) || !receiver_is_replay_waiting())
+		!position_equals(facts->position, facts->control->fork) || !replay_awaits_stream())
 		worker->stuck_ms = 0;
 	else if (worker->stuck_ms == 0)
 		worker->stuck_ms = facts->now_ms;
 	else if (facts->now_ms > worker->stuck_ms + facts->timeout_ms)
 		restart(SIGINT, "because its replay waits for the rest of a record that has been overwritten");
+}
+
+static void end_hold_in_time(const StewardWorker *worker)
+{
+	if (postmaster_hold() == HOLD_FOR_SPACE)
+		physical_set_trouble(
+			"This node cannot recover, because its disk is full. Free some space, or enlarge it.");
+	if (postmaster_hold() != HOLD_NONE && worker->steward.state != STEWARD_CLONING &&
+		(boot_clock_ms() > worker->started_ms + HOLD_MS ||
+		 (postmaster_hold() == HOLD_FOR_SPACE && !disk_is_full(2))))
+		restart(SIGQUIT, "to retry its recovery");
 }
 
 /* Returns whether the state has changed. */
@@ -565,6 +630,7 @@ static long take_turn(void *state, bool has_new_settings)
 		workers_remind_postmaster();
 		worker->reminded_ms = boot_clock_ms();
 	}
+	end_hold_in_time(worker);
 	if (control->term == 0)
 		return TURN_MS;
 	adopt_node_file(control);
@@ -589,7 +655,8 @@ void paxoskv_steward_main(Datum argument)
 	/* An action may have been left half done. */
 	if (pg_atomic_exchange_u32(&physical_board->has_steward_run, 1) != 0)
 		restart(SIGQUIT, "because its steward has failed");
-	worker.rewind_due_ms = boot_clock_ms() + Min(node_file->n_rewinds, REWIND_PAUSES_MAX) * REWIND_PAUSE_MS;
+	worker.started_ms = boot_clock_ms();
+	worker.rewind_due_ms = worker.started_ms + Min(node_file->n_rewinds, REWIND_PAUSES_MAX) * REWIND_PAUSE_MS;
 	(void) primary_worker_attach(TERM_KEEPER);
 	(void) prctl(PR_SET_CHILD_SUBREAPER, 1);
 	/* The postmaster has removed the link that it had at first. */

@@ -21,10 +21,12 @@
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
 #include "engines/physical/decoding.h"
+#include "engines/physical/disk_space.h"
 #include "engines/physical/member_guard.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/rejoin.h"
+#include "engines/physical/replay.h"
 #include "store/apply/log_segments.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -64,35 +66,61 @@ static void acquire_slot(void)
 }
 
 /* Staying below max_slot_wal_keep_size saves the slot from invalidation, which would give up the WAL of all members at once. */
+static uint64 slot_limit(void)
+{
+	return max_slot_wal_keep_size_mb >= 0 ? (uint64) max_slot_wal_keep_size_mb * 1024 * 1024 / 4 * 3
+										  : PG_UINT64_MAX;
+}
+
 static uint64 retention_limit(uint64 retained)
 {
-	uint64 limit = max_slot_wal_keep_size_mb >= 0 ? (uint64) max_slot_wal_keep_size_mb * 1024 * 1024 / 4 * 3
-												  : PG_UINT64_MAX;
 	struct statvfs disk;
 
-	if (statvfs(XLOGDIR, &disk) == 0)
-		limit = Min(limit, ((uint64) disk.f_bavail * disk.f_frsize + retained) / DISK_SHARE_DIVISOR);
-	return limit;
+	if (statvfs(XLOGDIR, &disk) != 0)
+		return slot_limit();
+	return Min(slot_limit(), ((uint64) disk.f_bavail * disk.f_frsize + retained) / DISK_SHARE_DIVISOR);
+}
+
+/*
+ * U38: returns the position up to which WAL may be given up as far as the archive is concerned.  A node that is down can clone, but a gap in
+ * the archive is for good.  So a standby gives up unarchived WAL only when its disk is nearly full, and only if the primary has written
+ * that WAL itself, and so certainly has it.
+ */
+static XLogRecPtr archive_floor(const struct control *control, XLogRecPtr kept, XLogRecPtr end)
+{
+	XLogRecPtr floor = control->archived_lsn;
+
+	if (floor == 0)
+		return end;
+	if (RecoveryInProgress() && control->is_established && !archiving_has_earlier_wal(control))
+		floor = Max(floor, kept + disk_lacks_wal_bytes());
+	return Max(floor, end - Min(end, slot_limit()));
 }
 
 /* The slot never moves back, because a running checkpoint would then invalidate it.  The next checkpoint saves it. */
 static void advance_slot(WalKeeper *keeper, XLogRecPtr own_redo)
 {
+	const struct control *control = physical_read_control();
 	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetFlushRecPtr(NULL);
 	XLogRecPtr kept = MyReplicationSlot->data.restart_lsn;
-	XLogRecPtr wanted = Max(kept, Min(control_keep_lsn(physical_read_control()), own_redo));
+	XLogRecPtr wanted = Max(kept, Min(control_keep_lsn(control), own_redo));
 	uint64 limit = retention_limit(end > kept ? end - kept : 0);
+	/* Until this node has the current control state, it does not know what the archive needs. */
+	XLogRecPtr given_up =
+		control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id), physical_board->life)
+			? Min(end - Min(end, limit), archive_floor(control, kept, end))
+			: end - Min(end, slot_limit());
 
 	pg_atomic_write_u64(&paxos_shared->state.vitals.wal_limit, limit);
-	if (end > wanted && end - wanted > limit)
+	if (given_up > wanted)
 	{
-		if (end - limit <= own_redo && log_limit_pass(&keeper->give_ups, clock_ms(), NULL))
+		if (given_up <= own_redo && log_limit_pass(&keeper->give_ups, clock_ms(), NULL))
 			ereport(
 				LOG,
 				(errmsg("paxoskv is giving up WAL that another node still needs"),
 				 errdetail("It would exceed \"max_slot_wal_keep_size\", or a third of the free disk space. "
 						   "That node will clone the primary.")));
-		wanted = end - limit;
+		wanted = given_up;
 	}
 	if (wanted == kept)
 		return;
@@ -118,30 +146,27 @@ static void retain_wal(WalKeeper *keeper)
 	if (MyReplicationSlot == NULL)
 		acquire_slot();
 	advance_slot(keeper, redo);
+	disk_free_wal(redo);
 	decoding_hold_catalogs();
 }
 
 /* ---------------------------------------------------------------- other chores */
 
-static bool is_disk_full(const char *path)
-{
-	return disk_has_less_than(path, (uint64) wal_segment_size, 1);
-}
-
 static long take_turn(void *state, bool has_new_settings)
 {
 	WalKeeper *keeper = state;
-	bool is_full = is_disk_full("base") || is_disk_full(XLOGDIR);
 
-	pg_atomic_write_u32(&physical_board->is_disk_full, is_full);
+	disk_watch();
 	pg_atomic_write_u32(&physical_board->is_stopping, server_is_stopping());
 	if (!RecoveryInProgress() || HotStandbyActive())
 		postmaster_note_running();
 	/* Until replay has begun, the startup process may not have loaded the slots. */
 	if ((!RecoveryInProgress() || GetXLogReplayRecPtr(NULL) != InvalidXLogRecPtr) &&
-		(!is_full || MyReplicationSlot != NULL || SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
+		(MyReplicationSlot != NULL || !disk_is_full(1) ||
+		 SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
 		retain_wal(keeper);
 	archiving_follow();
+	replay_watch();
 	condition_measure();
 	if (postmaster_has_stale_settings())
 	{

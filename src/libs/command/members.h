@@ -130,6 +130,7 @@ struct plan_server
 	struct paxos_id store_id;
 	bool live;        /* it answers */
 	bool caught_up;   /* its log and its table are nearly the leader's */
+	bool may_return;  /* G4: it may only be restarting, if it is not live or not caught up */
 	bool empty;       /* J1: it calls, and belongs to no cluster yet */
 	uint64_t applied; /* the last slot that it has reported as applied; 0: none */
 	uint64_t features;

@@ -373,8 +373,12 @@ static bool some_need_room(const struct plan_view *view, const struct paxos_conf
 
 /* G4, G5: whether it may go before others vote.  For one that never comes no good node goes, however long that takes. */
 static bool may_go(const struct plan_view *view, const struct paxos_config *next,
-				   const struct paxos_config *without)
+				   const struct paxos_config *without, const struct paxos_member *member)
 {
+	const struct plan_server *server = plan_server_of(view, member);
+	/* A voter that is only restarting still counts, because its vote will be missed until the newcomer has one. */
+	int returning =
+		server != NULL && server->may_return && !plan_is_good(view, member) && some_are_to_come(view, next);
 	int left = slack(view, without);
 
 	if (!stays_available(view, without))
@@ -382,8 +386,8 @@ static bool may_go(const struct plan_view *view, const struct paxos_config *next
 	/* M34 keeps the old voters while new ones are promoted, which can fill the configuration.  Then no better step will come. */
 	if (view->needs_primary && !view->patient && some_need_room(view, next) && has_room(without))
 		return true;
-	return (!view->patient && !some_are_to_come(view, next)) || left >= slack(view, next) ||
-		   left >= wanted_slack(view) || left >= slack(view, view->config);
+	return (!view->patient && !some_are_to_come(view, next)) || left >= slack(view, next) + returning ||
+		   left >= wanted_slack(view) || left >= slack(view, view->config) + returning;
 }
 
 static bool remove_unwanted(const struct plan_view *view, struct paxos_config *next, member_set held)
@@ -401,7 +405,8 @@ static bool remove_unwanted(const struct plan_view *view, struct paxos_config *n
 			(force[0] == '\0' && is_among(view, held, member->node_id)))
 			continue;
 		let_go(&tried, member);
-		if (n_voters(&tried) == 0 || (is_voter(member) && force[0] == '\0' && !may_go(view, next, &tried)))
+		if (n_voters(&tried) == 0 ||
+			(is_voter(member) && force[0] == '\0' && !may_go(view, next, &tried, member)))
 			continue;
 		*next = tried;
 		add_reason(next, member->node_id, "leaves", force);
@@ -423,7 +428,7 @@ static bool demote_replicas(const struct plan_view *view, struct paxos_config *n
 		if (!is_voter(&next->members[i]) || !is_wanted(view, node_id) || is_wanted_voter(view, node_id))
 			continue;
 		tried.members[i].learner = true;
-		if (is_among(view, held, node_id) || !may_go(view, next, &tried))
+		if (is_among(view, held, node_id) || !may_go(view, next, &tried, &next->members[i]))
 			continue;
 		*next = tried;
 		add_reason(next, node_id, "becomes a replica", "");

@@ -70,6 +70,10 @@ struct state_details
 	/* In physical mode. */
 	uint64_t wal_limit; /* how many bytes of WAL it would retain for other members */
 	uint64_t replay_lag_ms;
+	uint64_t backlog_ms; /* U37: how long it would need to replay the WAL that it lacks */
+	uint64_t
+		stall_ms; /* for how long its replay has stood still, for a reason that a failover would not end */
+	uint64_t archive_left_s; /* U38: how long the primary can go on without archiving; 0 if unknown */
 	char replay_error[256];
 	char idle_slot[64];    /* an inactive replication slot that retains much WAL */
 	uint32_t catalog_xmin; /* U31: what a standby's slots need, or what the primary holds for them */

@@ -44,6 +44,9 @@ static void put_vitals(Paxoskv__State *to, const struct state_message *message)
 	to->ssl_ends_at = message->details.ssl_ends_at;
 	to->wal_limit = message->details.wal_limit;
 	to->replay_lag_ms = message->details.replay_lag_ms;
+	to->backlog_ms = message->details.backlog_ms;
+	to->stall_ms = message->details.stall_ms;
+	to->archive_left_s = message->details.archive_left_s;
 	to->replay_error = (char *) message->details.replay_error;
 	to->uptime_s = message->details.uptime_s;
 	to->pending_restarts = message->details.pending_restarts;
@@ -203,6 +206,9 @@ static void get_vitals(struct state_message *m, const Paxoskv__State *from)
 	m->details.ssl_ends_at = from->ssl_ends_at;
 	m->details.wal_limit = from->wal_limit;
 	m->details.replay_lag_ms = from->replay_lag_ms;
+	m->details.backlog_ms = from->backlog_ms;
+	m->details.stall_ms = from->stall_ms;
+	m->details.archive_left_s = from->archive_left_s;
 	get_text(m->details.replay_error, sizeof(m->details.replay_error), from->replay_error);
 	m->details.uptime_s = from->uptime_s;
 	m->details.pending_restarts = from->pending_restarts;

@@ -214,10 +214,6 @@ static const struct
 	 "Increase max_worker_processes, and restart that node."},
 	{VITAL_CONNECTIONS_LOW, "connections", "uses over 90% of its connection slots", FREE_CONNECTIONS},
 	{VITAL_CONNECTIONS_FULL, "connections", "has no free connection slot", FREE_CONNECTIONS},
-	{VITAL_ARCHIVING_FAILS, "archiving", "fails to archive its WAL",
-	 "See pg_stat_archiver and the server log on that node. Until this is fixed, the archive lacks the "
-	 "latest "
-	 "commits, and pg_wal grows."},
 	{VITAL_RELOAD_FAILED, "configuration", "has rejected its configuration files, and may not start again",
 	 "Correct the error that its server log names, and reload."},
 	{VITAL_LISTENS_LOCALLY, "configuration", "cannot be reached by the other nodes while it is the primary",
@@ -364,14 +360,28 @@ static const char *why_primary_fails(const Evidence *evidence)
 	return paxoskv_physical ? NULL : succession_obstacle(primary->id);
 }
 
+static const char *describe_backlog(struct state_details details)
+{
+	return details.stall_ms > 0
+			   ? psprintf("which has not advanced for %u s", (unsigned int) (details.stall_ms / 1000))
+			   : psprintf("which needs about %.1f s", (double) details.backlog_ms / 1000);
+}
+
 static void check_primary(Checker *checker)
 {
 	uint32 id = checker->evidence->view.primary_id;
 	const char *remedy =
 		"A failover takes a few seconds. If this persists, fix the other problems, and see the server logs.";
+	uint64 replay_ms = 0;
+	uint32 awaited = paxoskv_physical ? replicator->find_awaited(&replay_ms) : 0;
 	const char *why;
 
-	if (id == 0)
+	if (id == 0 && replay_ms > 0)
+		report(checker, UNAVAILABLE,
+			   psprintf("The cluster has no primary. The election waits for replay on node %u, %s.", awaited,
+						describe_backlog(evidence_recall(awaited).details)),
+			   "Wait for it. If its replay does not advance, see its server log, and check its disk.");
+	else if (id == 0)
 		report(checker, UNAVAILABLE, "The cluster has no primary.", remedy);
 	else if ((why = why_primary_fails(checker->evidence)) != NULL)
 		health_add(&checker->health,
@@ -617,7 +627,9 @@ static void check_standby(Checker *checker)
 {
 	const NodeEvidence *node = checker->node;
 	MemberState state = node->wal.state == MEMBER_DOWN ? MEMBER_WAITING : node->wal.state;
-	const char *error = state == MEMBER_WAITING ? node->details.replay_error : "";
+	const char *error = state != MEMBER_CLONING && state != MEMBER_REWINDING && state != MEMBER_FOREIGN_DATA
+							? node->details.replay_error
+							: "";
 
 	if (node->id == checker->evidence->view.primary_id || state == MEMBER_PRIMARY ||
 		(state == MEMBER_WAITING && is_failing_over(checker->evidence)))
@@ -629,9 +641,60 @@ static void check_standby(Checker *checker)
 			   standby_checks[state].remedy);
 	else if (node->details.replay_lag_ms >= REPLAY_LAG_MS)
 		report(checker, DEGRADED,
-			   psprintf("Replay on node %u is %u s behind.", node->id,
-						(unsigned int) (node->details.replay_lag_ms / 1000)),
+			   psprintf("Replay on node %u is %u s behind.%s%s", node->id,
+						(unsigned int) (node->details.replay_lag_ms / 1000),
+						error[0] != '\0' ? " It reports: " : "", error),
 			   "Check its disk, its network and pg_is_wal_replay_paused(), and end long queries on it.");
+}
+
+/* U37 */
+static void check_failover_time(Checker *checker)
+{
+	uint64 replay_ms;
+	uint32 awaited = replicator->find_awaited(&replay_ms);
+
+	if (replay_ms >= REPLAY_LAG_MS && !is_failing_over(checker->evidence))
+		health_add(
+			&checker->health,
+			(HealthProblem){
+				DEGRADED, awaited, checker->check,
+				psprintf("A failover would take at least %u s. It would wait for replay on node %u, %s.",
+						 (unsigned int) ((paxoskv_primary_timeout + replay_ms) / 1000), awaited,
+						 describe_backlog(evidence_recall(awaited).details)),
+				"Check that node's disk and load. To limit the backlog, lower paxoskv.max_replay_backlog."});
+}
+
+static const char *pretty_duration(uint64 seconds)
+{
+	if (seconds < (uint64) 2 * SECS_PER_MINUTE)
+		return psprintf("%u s", (unsigned int) seconds);
+	if (seconds < (uint64) 2 * SECS_PER_HOUR)
+		return psprintf("%u minutes", (unsigned int) (seconds / SECS_PER_MINUTE));
+	return seconds < (uint64) 2 * SECS_PER_DAY
+			   ? psprintf("%u hours", (unsigned int) (seconds / SECS_PER_HOUR))
+			   : psprintf(UINT64_FORMAT " days", seconds / SECS_PER_DAY);
+}
+
+/* U38 */
+static void check_archiving(Checker *checker)
+{
+	const NodeEvidence *node = checker->node;
+	uint64 left_s = node->details.archive_left_s;
+
+	if ((node->vitals & VITAL_REFUSES_WRITES) != 0)
+		report(
+			checker, UNAVAILABLE,
+			psprintf("Node %u refuses writes, because unarchived WAL has nearly filled its disk.", node->id),
+			"Repair archiving, or enlarge the disk; see pg_stat_archiver and the server log on that node. "
+			"Writes then resume automatically.");
+	else if ((node->vitals & VITAL_ARCHIVING_FAILS) != 0)
+		report(checker, DEGRADED,
+			   psprintf("Node %u fails to archive its WAL.%s", node->id,
+						left_s == 0 ? ""
+									: psprintf(" At the current rate, it has to refuse writes in about %s.",
+											   pretty_duration(left_s))),
+			   "See pg_stat_archiver and the server log on that node. Until this is fixed, the archive lacks "
+			   "the latest commits, and pg_wal grows.");
 }
 
 static const char *pretty_size(uint64 bytes)
@@ -712,6 +775,8 @@ static const struct
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"standby", check_standby, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"login", check_logins, ONCE, ALWAYS},
+	{"failover", check_failover_time, ONCE, IN_PHYSICAL_MODE},
+	{"archiving", check_archiving, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"retained_wal", check_retained_wal, EACH_MEMBER, IN_PHYSICAL_MODE},
 	{"slots", check_slots, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},

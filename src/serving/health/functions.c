@@ -18,11 +18,13 @@
 #define HEALTH_COLUMNS 5
 #define SUCCESSOR_COLUMNS 3
 #define PHYSICAL_COLUMNS 9
+#define FAILOVER_COLUMNS 3
 #define PIN_COLUMNS 2
 
 PG_FUNCTION_INFO_V1(paxos_health);
 PG_FUNCTION_INFO_V1(paxoskv_read_successors);
 PG_FUNCTION_INFO_V1(paxoskv_read_stat_physical);
+PG_FUNCTION_INFO_V1(paxoskv_read_stat_failover);
 PG_FUNCTION_INFO_V1(paxoskv_read_pins);
 
 static void put_problem(FunctionCallInfo fcinfo, HealthVerdict verdict, const HealthProblem *problem)
@@ -136,6 +138,23 @@ Datum paxoskv_read_stat_physical(PG_FUNCTION_ARGS)
 	client_status(status);
 	for (int i = 0; paxoskv_physical && i < status->n_nodes; i++)
 		put_member(fcinfo, status->nodes[i].node_id);
+	PG_RETURN_NULL();
+}
+
+Datum paxoskv_read_stat_failover(PG_FUNCTION_ARGS)
+{
+	RowBuilder row = row_begin(FAILOVER_COLUMNS);
+	uint64 replay_ms;
+	uint32 awaited;
+
+	InitMaterializedSRF(fcinfo, 0);
+	if (!paxoskv_physical || primary_board == NULL)
+		PG_RETURN_NULL();
+	awaited = replicator->find_awaited(&replay_ms);
+	add_if_known(&row, awaited != 0, paxoskv_primary_timeout + replay_ms);
+	add_if_known(&row, awaited != 0, replay_ms);
+	row_add_int32_or_null(&row, awaited);
+	row_put(fcinfo, &row);
 	PG_RETURN_NULL();
 }
 

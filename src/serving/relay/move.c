@@ -46,6 +46,8 @@
 /* In units of paxoskv.commit_timeout, as for a transfer. */
 #define MOVE_TIMEOUTS 3
 #define EARLY_LOGIN_MS 500
+#define CRASH_PAUSE_US 50000
+#define CRASH_PROBE_MS 1000
 
 static Claim claim;
 /* The role has changed since this process logged in, so another one has to run the session. */
@@ -165,13 +167,39 @@ static void await_end_of_term(Move *move)
 	}
 }
 
+/*
+ * Whether the primary's postmaster has outlived the backend, which means that one of its processes has crashed.  A server whose processes
+ * are all being killed gets a moment for that to finish.  One that is too busy to answer may be running out of memory.
+ */
+static bool has_backend_crashed(void)
+{
+	Link probe = {.term = backend.term, .address = backend.address, .deadline = clock_ms() + CRASH_PROBE_MS};
+	bool is_up;
+
+	pg_usleep(CRASH_PAUSE_US);
+	is_up = link_connect(&probe) && (link_request_tls(&probe) || request_time_left(probe.deadline) == 0);
+	link_close(&probe);
+	return is_up;
+}
+
+/* M41: a request that was running during a crash may have caused it, and would then crash the next primary too. */
+static bool may_have_caused_crash(const Move *move)
+{
+	return move->cause == FORWARD_CLOSED && talk.request.has_begun && !talk.backend.is_parked &&
+		   talk.transaction_status == 'I' &&
+		   (talk.backend.lost_sqlstate[0] == '\0' || strcmp(talk.backend.lost_sqlstate, "08006") == 0) &&
+		   has_backend_crashed();
+}
+
 /* Returns only if the session can go on, and none of its unanswered requests has had an effect. */
 static void resolve(Move *move)
 {
 	struct ticket_record record;
+	bool is_suspect;
 
 	move->is_in_doubt = (talk.request.has_begun || talk.is_confused) && !talk.backend.is_parked;
 	check_verdict(move, conversation_best_case(&talk));
+	is_suspect = may_have_caused_crash(move);
 	await_end_of_term(move);
 	record = ticket_read();
 	if (conversation_judge(&talk, &record) == CONVERSATION_COMMITTED)
@@ -180,9 +208,12 @@ static void resolve(Move *move)
 		move->is_in_doubt = move->is_client_waiting = talk.request.has_begun;
 	}
 	check_verdict(move, conversation_judge(&talk, &record));
+	move->is_in_doubt = false;
 	if (conversation_judge(&talk, &record) == CONVERSATION_COPY_LOST)
 		conversation_fail_copy(&talk);
-	move->is_in_doubt = false;
+	else if (is_suspect && talk.request.has_begun)
+		end_session(move, "A server process has crashed while this request was running, so it is not "
+						  "repeated. It has had no effect.");
 	forward_replies(&talk);
 }
 

@@ -87,6 +87,8 @@ typedef struct Replicator
 	uint32 (*read_term)(uint64 *term);
 	/* "vitals" are those that the member has last reported, or 0 if it does not answer. */
 	WalMember (*describe_member)(uint32 node_id, uint32 vitals);
+	/* U37: returns the voter for whose replay a failover would wait, and for how long.  Returns 0 if too few voters are running. */
+	uint32 (*find_awaited)(uint64 *replay_ms);
 
 	/* ---- The term keeper calls these. */
 

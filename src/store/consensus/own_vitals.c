@@ -124,6 +124,9 @@ struct state_details own_details(const ConsensusWorker *consensus)
 		logins_add_own(&details);
 		details.wal_limit = pg_atomic_read_u64(&board->wal_limit);
 		details.replay_lag_ms = pg_atomic_read_u64(&board->replay_lag_ms);
+		details.backlog_ms = pg_atomic_read_u64(&board->backlog_ms);
+		details.stall_ms = pg_atomic_read_u64(&board->stall_ms);
+		details.archive_left_s = pg_atomic_read_u64(&board->archive_left_s);
 		details.catalog_xmin = pg_atomic_read_u32(RecoveryInProgress() ? &board->needed_catalog_xmin
 																	   : &board->held_catalog_xmin);
 		LWLockAcquire(paxos_shared->status_lock, LW_SHARED);

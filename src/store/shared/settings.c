@@ -67,6 +67,7 @@ char *paxoskv_suspend_at = "";
 char *paxoskv_shard_suspend_at = "";
 int paxoskv_primary_timeout = 2000;
 int paxoskv_max_apply_delay = 30000;
+int paxoskv_max_replay_backlog = 10000;
 double paxoskv_fail_rate = 0;
 double paxoskv_drop_rate = 0;
 int paxoskv_delay = 0;
@@ -415,6 +416,10 @@ static void define_primary_mode_settings(void)
 		"paxoskv.max_apply_delay",
 		"Sets the maximum time that a query on a secondary may block replay; -1 allows waiting forever.",
 		&paxoskv_max_apply_delay, 30000, -1, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS);
+	define_int(
+		"paxoskv.max_replay_backlog",
+		"Sets the maximum time that a failover in physical mode may spend on replay; 0 turns the limit off.",
+		&paxoskv_max_replay_backlog, 10000, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS);
 	define_enum(PGC_SUSET, "paxoskv.new_objects",
 				"Sets whether new schemas, roles and extensions are replicated or local to this node.",
 				"This has no effect until a schema has been replicated with paxos_replicate().",

@@ -70,6 +70,7 @@ extern char *paxoskv_shard_suspend_at;
 extern char *paxoskv_sql_address;
 extern int paxoskv_primary_timeout; /* ms */
 extern int paxoskv_max_apply_delay; /* ms; -1: no limit */
+extern int paxoskv_max_replay_backlog;
 extern char *paxoskv_secret_file;
 extern int paxoskv_verify_interval;       /* s */
 extern int paxoskv_log_retention;         /* MB */

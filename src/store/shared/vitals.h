@@ -44,6 +44,7 @@ typedef enum Vital
 	VITAL_LISTENS_LOCALLY = 1 << 25,
 	VITAL_PROBES_LOGINS = 1 << 27,  /* U34: it makes test logins at the other voters */
 	VITAL_ACCEPTS_PROBES = 1 << 28, /* and theirs should work */
+	VITAL_REFUSES_WRITES = 1 << 29, /* unarchived WAL has nearly filled its disk */
 	/* This one occurs in all modes. */
 	VITAL_RELOAD_FAILED = 1 << 26
 } Vital;
@@ -67,8 +68,11 @@ typedef struct VitalsBoard
 	pg_atomic_uint64 measured_ms;      /* and when */
 	pg_atomic_uint64 term_keeper_ms;   /* the term keeper, or the WAL keeper: when it last took a turn */
 	pg_atomic_uint32 physical;         /* the WAL keeper: the Vitals of physical mode, */
-	pg_atomic_uint64 wal_limit;        /* and these four of struct state_details */
+	pg_atomic_uint64 wal_limit;        /* and these fields of struct state_details */
 	pg_atomic_uint64 replay_lag_ms;
+	pg_atomic_uint64 backlog_ms;
+	pg_atomic_uint64 stall_ms;
+	pg_atomic_uint64 archive_left_s;
 	char idle_slot[NAMEDATALEN]; /* under status_lock */
 	pg_atomic_uint32 held_catalog_xmin;
 	pg_atomic_uint32 needed_catalog_xmin; /* the WAL receiver: a standby tells this one instead */

@@ -34,7 +34,7 @@ use POSIX ();
 use PostgreSQL::Test::Utils ();
 use Test::More;
 
-our @EXPORT_OK = qw(ask check outcome send_all);
+our @EXPORT_OK = qw(ask check outcome post send_all);
 
 sub tls_settings
 {

@@ -71,6 +71,15 @@ bool control_has_flag(const struct control *control, int place, enum report_flag
 	return report->term == control->term && (report->flags & flag) != 0;
 }
 
+/* U16: a node reports the end of its WAL before it rewinds. */
+bool control_has_diverged(const struct control *control, int place)
+{
+	const struct control_report *report = &control->nodes[place].report;
+
+	return control->primary_id != 0 && report->term == control->term &&
+		   report->position.timeline < control->term && position_is_before(control->fork, report->position);
+}
+
 uint64_t control_keep_lsn(const struct control *control)
 {
 	uint64_t oldest = control->archived_lsn;

@@ -193,6 +193,8 @@ bool control_can_win(const struct control *control, int place);
 bool control_has_report_of(const struct control *control, int place, uint64_t life);
 /* Whether the node's last report is of this term, and has that flag. */
 bool control_has_flag(const struct control *control, int place, enum report_flag flag);
+/* Whether the node's last report shows WAL beyond the fork of the current term. */
+bool control_has_diverged(const struct control *control, int place);
 bool voters_have_majority(struct voter_set set, uint32_t places);
 bool control_voters_are_changing(const struct control *control);
 /* The voters of a configuration that is about to follow the current one, by their places in the current one. */

@@ -11,7 +11,7 @@
 #define SUCCESSOR_GRACE_MS 1000
 /* Before it resigns or restarts, a primary gives its last commits and replies this long. */
 #define LINGER_MS 300
-/* See may_risk_data(). */
+/* See may_risk_data() and is_turn_to_rewind(). */
 #define REWIND_SHORT_TIMEOUTS 5
 #define REWIND_LONG_TIMEOUTS 30
 /* See has_had_its_chance(). */
@@ -137,12 +137,15 @@ static bool has_other_primary(const struct turn *t)
 	return t->place >= 0 && t->control->primary_id != 0 && t->control->primary_id != t->facts->node_id;
 }
 
-/* A node can follow the primary to its own timeline as it is, unless that would hide a loss of WAL (U17). */
+/*
+ * A node can follow the primary to its own timeline as it is, unless that would hide a loss of WAL (U17).  One whose WAL is too old can clone
+ * as it is, and a restart would only make it fetch the history file and hear the verdict again.
+ */
 static bool must_forget(const struct turn *t)
 {
 	const struct wal_stock *stock = &t->steward->stock;
 
-	return has_unused_timeline(stock, t->control) &&
+	return has_unused_timeline(stock, t->control) && t->facts->verdict != VERDICT_TOO_OLD &&
 		   !(has_other_primary(t) && stock->newest_timeline == t->control->term &&
 			 t->facts->verdict == VERDICT_NONE && !had_more_wal(stock, t->facts));
 }
@@ -177,13 +180,27 @@ static bool is_position_published(const struct turn *t)
 		   (report->term == t->control->term && position_equals(report->position, stock->replayed));
 }
 
-static bool should_clone(const struct turn *t)
+static bool wants_clone(const struct turn *t)
 {
 	const struct wal_stock *stock = &t->steward->stock;
 
 	return has_other_primary(t) && needs_clone(t) && is_position_published(t) &&
-		   (stock->is_replaceable || !steward_is_foreign(stock, t->control)) &&
-		   t->facts->now_ms >= t->steward->clone_due_ms;
+		   (stock->is_replaceable || !steward_is_foreign(stock, t->control));
+}
+
+static bool should_clone(const struct turn *t)
+{
+	return wants_clone(t) && t->facts->now_ms >= t->steward->clone_due_ms;
+}
+
+/* The places of the other members whose WAL goes beyond the fork. */
+static uint32_t others_diverged(const struct turn *t)
+{
+	uint32_t places = 0;
+
+	for (int i = 0; i < (int) t->control->config.n_members; i++)
+		places |= (uint32_t) control_has_diverged(t->control, i) << i;
+	return places & ~(1u << t->place);
 }
 
 /*
@@ -192,7 +209,7 @@ static bool should_clone(const struct turn *t)
  */
 static bool may_risk_data(const struct turn *t)
 {
-	uint32_t others = t->facts->live & ~(1u << t->place);
+	uint32_t others = t->facts->live & ~(1u << t->place) & ~others_diverged(t);
 	uint32_t able = others & ~others_with(t, REPORT_VOTES | REPORT_IS_DAMAGED | REPORT_IS_CUT_OFF);
 	uint64_t timeouts =
 		voters_have_majority(t->control->next_voters, able) ? REWIND_LONG_TIMEOUTS : REWIND_SHORT_TIMEOUTS;
@@ -201,11 +218,27 @@ static bool may_risk_data(const struct turn *t)
 		   has_lasted(t, t->steward->term_ms, timeouts * t->facts->timeout_ms);
 }
 
+/*
+ * U15: a server is down while it rewinds.  If too many left at once, the log would lose its majority and the primary its term, which would
+ * also interrupt their rewinds.  So they take turns, in the order of their places.  The node ahead may be unable to rewind, or may have
+ * failed, so neither wait is endless.
+ */
+static bool is_turn_to_rewind(const struct turn *t)
+{
+	uint32_t live = t->facts->live;
+	uint32_t ahead = others_diverged(t) & t->control->next_voters.places & (~live | ((1u << t->place) - 1));
+	uint64_t timeouts = (ahead & ~live) != 0 ? REWIND_LONG_TIMEOUTS : REWIND_SHORT_TIMEOUTS;
+
+	return ahead == 0 || steward_is_dispensable(t->control, live & ~ahead, t->facts->node_id) ||
+		   has_lasted(t, t->steward->term_ms, timeouts * t->facts->timeout_ms);
+}
+
 /* pg_rewind copies the primary's WAL before it removes any file. */
 static bool should_rewind(const struct turn *t)
 {
 	return has_other_primary(t) && !needs_clone(t) && t->facts->verdict == VERDICT_DIVERGED &&
-		   !t->facts->is_unfit && !t->facts->has_just_rewound && may_risk_data(t) && is_position_published(t);
+		   !t->facts->is_unfit && !t->facts->has_just_rewound && may_risk_data(t) && is_turn_to_rewind(t) &&
+		   is_position_published(t);
 }
 
 static bool should_follow(const struct turn *t)
@@ -229,6 +262,26 @@ static bool should_reconnect(const struct turn *t)
 static bool is_clone_done(const struct turn *t)
 {
 	return t->facts->clone == JOB_DONE;
+}
+
+/* U40: whether a majority without this node is in the current term, and has all the WAL that this node has ever acknowledged. */
+static bool others_have_own_wal(const struct turn *t)
+{
+	const struct control *control = t->control;
+	struct wal_position had = position_max(control->nodes[t->place].floor, t->steward->stock.acknowledged);
+	uint32_t places = others_with(t, REPORT_IS_READY | REPORT_RENEWS);
+
+	for (int i = 0; i < (int) control->config.n_members; i++)
+		if (position_is_before(control->nodes[i].report.position, had))
+			places &= ~(1u << i);
+	return !control_voters_are_changing(control) && voters_have_majority(control->voters, places);
+}
+
+/* Another system's data is cloned over only on the operator's order, and the cluster has no use for it. */
+static bool should_discard(const struct turn *t)
+{
+	return wants_clone(t) && t->facts->clone == JOB_FAILED && t->facts->needs_room &&
+		   (t->steward->stock.system_id != t->control->system_id || others_have_own_wal(t));
 }
 
 static bool is_clone_futile(const struct turn *t)
@@ -318,6 +371,7 @@ static const struct transition
 	{IN(FENCING), always, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FENCED), must_forget, STEWARD_RESTARTING, ACTION_FORGET},
 	{IN(FENCED), is_elected, STEWARD_PROMOTING, ACTION_PROMOTE},
+	{IN(FENCED), should_discard, STEWARD_RESTARTING, ACTION_DISCARD},
 	{IN(FENCED), should_clone, STEWARD_CLONING, ACTION_CLONE},
 	{IN(FENCED), should_rewind, STEWARD_RESTARTING, ACTION_REWIND},
 	{IN(FENCED), should_follow, STEWARD_FOLLOWING, ACTION_FOLLOW},
@@ -533,7 +587,8 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 		report->system_id = stock->system_id;
 		report->position = stock->replayed;
 	}
-	if (has_unused_timeline(stock, t->control))
+	/* A verdict means that the term has its primary, so a vote only tells the others that this node is not about to stream. */
+	if (has_unused_timeline(stock, t->control) && t->facts->verdict != VERDICT_TOO_OLD)
 		return;
 	/* U17: a node that has lost WAL cannot know how much it has acknowledged. */
 	if (steward_has_lost_wal(t->steward, t->facts))
@@ -653,6 +708,10 @@ static bool should_claim(const struct turn *t)
 		delay_ms += SUCCESSOR_GRACE_MS + (is_successor_receiving(t) ? t->facts->timeout_ms : 0);
 	else if (awaits_rival(t))
 		delay_ms += VOTE_GRACE_MS;
+	/* U37: a node whose replay has kept the election waiting is likely to be a slow primary too, so the others go first. */
+	if (t->steward->entered_ms > t->steward->term_ms + t->facts->timeout_ms &&
+		!has_lasted(t, t->steward->entered_ms, VOTE_GRACE_MS))
+		return false;
 	return has_lasted(t, t->steward->term_ms, delay_ms);
 }
 

@@ -50,6 +50,7 @@ enum steward_action
 	ACTION_FORGET,    /* delete the timelines after that of the stock's "needed" */
 	ACTION_REWIND,    /* save the floor as the stock's "excused", and rewind */
 	ACTION_INSTALL,   /* replace the data with the staged copy */
+	ACTION_DISCARD,   /* delete the data to make room for a copy, and go on as after ACTION_DISOWN */
 	ACTION_DISOWN,    /* treat the data as foreign and replaceable from now on */
 	ACTION_HAND_OVER, /* in fast mode, which sends the standbys all WAL and lets the archiver finish */
 	ACTION_RESTART    /* in immediate mode */
@@ -111,6 +112,7 @@ struct steward_facts
 	struct wal_position received;
 	uint64_t received_ms; /* when WAL last arrived; now, while it is being written or replayed */
 	enum job_state clone;
+	bool needs_room;       /* the copy may not fit beside this node's data, but would fit in its place */
 	bool has_just_rewound; /* or tried to, so another attempt should wait */
 
 	/* As the primary */

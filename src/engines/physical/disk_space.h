@@ -1,0 +1,33 @@
+/*
+ * disk_space.h - what a node does when its disk runs out of space (U40, U38).
+ */
+#ifndef PAXOSKV_ENGINES_PHYSICAL_DISK_SPACE_H
+#define PAXOSKV_ENGINES_PHYSICAL_DISK_SPACE_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+
+/* Whether the data directory or pg_wal has less room than that many WAL segments. */
+extern bool disk_is_full(int n_segments);
+/* For the WAL keeper, at every turn. */
+extern void disk_watch(void);
+/* Returns how much WAL a standby would have to give up to have its reserve of free space. */
+extern uint64 disk_lacks_wal_bytes(void);
+/* Unless there is enough space, removes the WAL that neither a slot nor a recovery from "redo" needs. */
+extern void disk_free_wal(XLogRecPtr redo);
+/* On the primary, fails if the archive's backlog has used up the space. */
+extern void disk_check_write(void);
+
+/* A part of a clone, and the directory that would receive it. */
+typedef struct ClonePart
+{
+	const char *path;
+	const char *own_files; /* the directory with what this node has of that part */
+	uint64 bytes;
+} ClonePart;
+
+/* In the job that clones: returns whether the parts fit, and tells the steward. */
+extern bool disk_has_room_for_clone(const List *parts);
+
+#endif /* PAXOSKV_ENGINES_PHYSICAL_DISK_SPACE_H */

@@ -1,0 +1,94 @@
+# A disk that fills with temporary files or unarchived WAL causes no failover, and a node on a full disk can be rebuilt (U40, U38).
+
+use strict;
+use warnings;
+
+use PaxosKV::Disk;
+use PaxosKV::Health;
+use PaxosKV::Moving qw(ask);
+use PaxosKV::Physical;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+plan skip_all => 'only root can mount small disks' if !$ENV{PAXOSKV_TEST_DISKS};
+
+my $archive = PostgreSQL::Test::Utils::tempdir();
+my %disks = map { $_ => PaxosKV::Disk->new(5 + $_)->path } 1 .. 3;
+my $cluster = PaxosKV::Physical->new(
+	nodes => 3,
+	conf => "wal_level = replica\nmax_wal_size = '48MB'\narchive_mode = on\narchive_command = 'test ! -e $archive/outage && touch $archive/%f'\n",
+	prepare => sub {
+		for my $id (keys %disks)
+		{
+			system_or_bail('mv', $_[0]->node($id)->data_dir, $disks{$id});
+			$_[0]->node($id)->{_basedir} = $disks{$id};
+		}
+	});
+
+sub free_mb { my ($id) = @_; return (`df -m --output=avail $disks{$id}` =~ /(\d+)/)[0]; }
+sub leave_free { my ($id, $mb, $file) = @_; return system_or_bail('fallocate', '-l', free_mb($id) - $mb . 'M', $file // "$disks{$id}/filler"); }
+sub count_in_log { my ($id, $pattern) = @_; return scalar(() = slurp_file($cluster->node($id)->logfile) =~ /$pattern/g); }
+
+sub missing_segments
+{
+	my %numbers = map { /\w{16}(\w{8})$/ ? (hex $1 => 1) : () } glob "$archive/*";
+	my ($first, $last) = (sort { $a <=> $b } keys %numbers)[ 0, -1 ];
+	return $last - $first + 1 - keys %numbers;
+}
+
+subtest 'temporary files' => sub {
+	my $report = $cluster->wire(3);
+	is(ask($report, 'SELECT count(*) FROM (SELECT repeat(g::text, 200) FROM generate_series(1, 3000000) AS g ORDER BY 1) AS s'),
+		'53100', 'a query that fills the disk fails');
+	# A series of such queries can keep the disk full for longer than the primary would otherwise tolerate.
+	my $file = $cluster->node(1)->data_dir . "/base/pgsql_tmp/pgsql_tmp1.0";
+	leave_free(1, 8, $file);
+	sleep 5;
+	unlink $file;
+	is(count_in_log(1, qr/ending this node's term/), 0, '... and the primary stays');
+	is(ask($report, 'INSERT INTO t VALUES (1)'), 'INSERT 0 1', '... as does the session');
+};
+
+subtest 'an outage of the archive' => sub {
+	my $writer = $cluster->wire(3);
+	my $write = sub { ask($writer, 'INSERT INTO t VALUES (2)') eq 'INSERT 0 1' && $cluster->query(1, 'SELECT pg_switch_wal(), pg_sleep(0.5)') };
+	append_to_file("$archive/outage", '');
+	$write->() for 1, 2;
+	comes_to_report($cluster, 2, 'degraded 1 archiving .*refuse writes in about \d+ (s|minutes)', 'is announced with the time that is left');
+	$cluster->wait_for('a refusal', sub { !$write->() });
+	is(ask($writer, 'INSERT INTO t VALUES (2)'), '53100', 'writes are refused before the disk is full');
+	is(ask($writer, 'SELECT max(n) FROM t'), 2, '... but reads go on');
+	comes_to_report($cluster, 2, 'unavailable 1 archiving .*refuses writes', '... and health says so');
+	is(count_in_log(1, qr/ending this node's term/), 0, '... without a failover');
+
+	$cluster->kill(1);
+	$cluster->wait_for('a successor', sub { $cluster->try(2, 'SELECT primary_id > 1 FROM paxos_status()')->{out} eq 't' });
+	unlink "$archive/outage";
+	$cluster->wait_for('a write', sub { grep { $cluster->try($_, 'INSERT INTO t VALUES (3); SELECT pg_switch_wal()')->{ok} } 2, 3 });
+	my $primary = $cluster->primary;
+	$cluster->wait_for('the archiver', sub { $cluster->query($primary, "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'") == 0 });
+	is(missing_segments(), 0, 'the archive gets every segment, even if the primary is lost meanwhile');
+	$cluster->start(1);
+	comes_to_be_healthy($cluster, 2, '... and the cluster recovers by itself');
+};
+
+subtest 'a clone that does not fit beside the old data' => sub {
+	my $primary = $cluster->change("CREATE TABLE big WITH (fillfactor = 10) AS SELECT repeat('x', 700) FROM generate_series(1, 12000); CHECKPOINT");
+	my ($cramped, $other) = $cluster->standbys;
+	$cluster->query($cramped, 'CHECKPOINT');
+	$cluster->rejoins($cramped);
+	$cluster->query($other, 'SELECT pg_wal_replay_pause()');
+	$cluster->query($primary, 'INSERT INTO t VALUES (4)');
+	$cluster->comes_to_show($cramped, 'SELECT max(n) FROM t', 4, 'one standby has more than the other has replayed');
+	leave_free($cramped, 70);
+	$cluster->permit_replacing($cramped);
+	comes_to_report($cluster, $primary, "degraded $cramped standby .*needs another \\d+ MB", 'health names the lack of space');
+	is($cluster->rejoins($cramped), '', '... and the node keeps its data');
+	$cluster->query($other, 'SELECT pg_wal_replay_resume()');
+	$cluster->wait_for_log($cramped, qr/has replaced the data directory/);
+	is($cluster->rejoins($cramped), 'discard clone', 'it makes room once the others have its WAL');
+	is(count_in_log($cramped, qr/pg_basebackup.*No space/), 0, '... and no copy has filled its disk');
+	$cluster->is_everywhere('SELECT count(*) FROM big', 12000, '... and it rejoins');
+};
+
+done_testing();
