@@ -24,6 +24,8 @@ const (
 	// A node has to clone, even after an ordinary fault, if a lost transaction spanned the last common checkpoint, or if a
 	// tablespace has been dropped and created again in the same directory.
 	unsafeRewindMessage = "paxoskv cannot rewind the data directory\n"
+	// The same holds if the primary has copied a database's files since the last common checkpoint.
+	unsafeCopyMessage = "paxoskv cannot replay the copy of a database"
 	// A later clone would erase a difference, so the files are also compared after every so many faults.
 	comparisonInterval = 5
 )
@@ -74,7 +76,7 @@ func (r *physicalRun) strike(number int, f fault) effect {
 	e := effect{Fault: f.name, Pause: r.history.longestPause(since), Duration: time.Duration(r.history.now() - since)}
 	unsafeRewinds := 0
 	for _, n := range r.nodes {
-		unsafeRewinds += n.log.count(unsafeRewindMessage)
+		unsafeRewinds += n.log.count(unsafeRewindMessage) + n.log.count(unsafeCopyMessage)
 		if err := n.checkForeignFiles(); err != nil {
 			r.lostFiles = append(r.lostFiles, fmt.Errorf("after %s: %w", occasion, err))
 		}
