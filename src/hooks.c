@@ -112,6 +112,8 @@ static void on_authentication(Port *port, int status)
 			engine->login_failed(port->user_name);
 		return;
 	}
+	foreach_hook (engine, login_passed)
+		engine->login_passed(port->user_name);
 	shard_client_authenticated(port->application_name);
 	relay_client_authenticated(port);
 }

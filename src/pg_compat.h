@@ -486,6 +486,13 @@ static inline void compat_reindex_table(Oid table)
 #define compat_free_auth_file(file) ((void) FreeFile(file))
 #endif
 
+/* Takes a session lock, or returns LOCKACQUIRE_NOT_AVAIL if the lock table is full. */
+#if PG_VERSION_NUM >= 180000
+#define compat_lock_if_room(tag, mode) LockAcquireExtended(tag, mode, true, false, false, NULL, false)
+#else
+#define compat_lock_if_room(tag, mode) LockAcquireExtended(tag, mode, true, false, false, NULL)
+#endif
+
 /* Version 15's pg_rewind takes the timelines of both servers from their last checkpoints. */
 #define COMPAT_REWIND_GOES_BY_CHECKPOINT (PG_VERSION_NUM < 160000)
 

@@ -20,6 +20,8 @@
 #include "engines/physical/receiver.h"
 #include "engines/physical/rejoin.h"
 #include "engines/physical/replay.h"
+#include "engines/physical/replay_locks.h"
+#include "engines/physical/reserve.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/statements.h"
 #include "engines/physical/switchover.h"
@@ -63,18 +65,26 @@ static void start_server(void)
 	tablespaces_wrap_redo();
 	data_files_wrap_redo();
 	database_copies_wrap_redo();
+	replay_locks_wrap_redo();
 	physical_watch_slots();
 }
 
 static Size shmem_size(void)
 {
-	return sizeof(PhysicalBoard);
+	return sizeof(PhysicalBoard) + reserve_shmem_size();
 }
 
 static void shmem_attach(void)
 {
 	physical_board_attach();
+	reserve_attach();
 	postmaster_start_as_standby();
+}
+
+static void login_passed(const char *role)
+{
+	if (am_walsender && strcmp(role, RELAY_ROLE) != 0)
+		reserve_admit_outsider();
 }
 
 static void login_failed(const char *role)
@@ -114,6 +124,7 @@ const EngineHooks physical_hooks = {
 	.start_server = start_server,
 	.shmem_size = shmem_size,
 	.shmem_attach = shmem_attach,
+	.login_passed = login_passed,
 	.login_failed = login_failed,
 	.executor_start = physical_executor_start,
 	.executor_run = executor_run,

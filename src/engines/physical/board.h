@@ -14,6 +14,8 @@
  *	 receiver.c			the WAL receiver's connection, and the fence
  *	 replay.c			clears the way for replay, and estimates and limits its backlog
  *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
+ *	 reserve.c			keeps WAL senders and a replication slot available for the members
+ *	 replay_locks.c		makes room for replay in a standby's lock table
  *	 timelines.c		timeline history files, and promotion
  *	 archiving.c		keeps the WAL archive complete across changes of the primary
  *	 decoding.c			lets consumers of logical decoding continue after a failover
@@ -27,6 +29,7 @@
  *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
  *	 tablespaces.c		keeps the links in pg_tblspc in line with the cluster's tablespaces
  *	 database_copies.c	keeps replay from copying a database whose source may have changed
+ *	 unreadable.c		finds the files that would make a rewind or a clone fail
  *	 tunnel.c			runs pg_rewind and pg_basebackup against the primary, with the cluster's credentials
  */
 #ifndef PAXOSKV_ENGINES_PHYSICAL_BOARD_H

@@ -22,6 +22,7 @@
 #include "engines/physical/access.h"
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
+#include "engines/physical/unreadable.h"
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
@@ -185,6 +186,8 @@ void condition_measure(void)
 	vitals |= access_own_vitals(physical_read_control());
 	if (pg_atomic_read_u32(&physical_board->refuses_writes) != 0)
 		vitals |= VITAL_REFUSES_WRITES;
+	if (unreadable_prevents_clones())
+		vitals |= VITAL_HAS_UNREADABLE_FILE;
 	find_idle_slot();
 	pg_atomic_write_u32(&board->physical, vitals);
 	pg_atomic_write_u64(&board->replay_lag_ms, lag_ms);

@@ -167,7 +167,7 @@ static WalReceiverConn *connect_for_slots(const char *conninfo, COMPAT_CONNECT_P
 	primary = (Link){.term = control->term, .await = await};
 	if (!control->is_established)
 		(void) link_fail(&primary, "The cluster has no primary.");
-	else if (senders_dial(&primary, control, NULL, false) && senders_read_reply(&primary, NULL) != 0)
+	else if (senders_dial(&primary, control, NULL, NULL, false) && senders_read_reply(&primary, NULL) != 0)
 	{
 		drop_original_slots();
 		return (WalReceiverConn *) &primary;

@@ -34,6 +34,7 @@
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/rejoin.h"
+#include "engines/physical/reserve.h"
 #include "engines/physical/timelines.h"
 #include "engines/physical/tunnel.h"
 #include "store/shared/settings.h"
@@ -41,6 +42,8 @@
 
 /* Set in the environment of a postmaster that has restarted itself, to the last two fields of Restarts. */
 #define RESTARTED "PAXOSKV_RESTARTED"
+/* Likewise, followed by the name of a setting: the least value that it needs. */
+#define RAISED "PAXOSKV_RAISED_"
 #define LOWER_SIGNAL_FILE "paxoskv_lower.signal"
 #define POLL_MS 20
 #define FAILURE_PAUSE_MS 1000
@@ -176,6 +179,21 @@ static bool has_had_wal(void)
 }
 
 /*
+ * Replay resumes at a checkpoint, and pg_control has only the latest values.  If two records need different settings raised, each restart
+ * would undo what the one before has done.  So a restart that is to raise one setting keeps the others as high as they are.
+ */
+static void pass_on_resources(void)
+{
+	static const char *const names[] = {"max_connections", "max_worker_processes", "max_wal_senders",
+										"max_prepared_transactions", "max_locks_per_transaction"};
+	bool lacks_resources = postmaster_lacks_resources();
+
+	for (size_t i = 0; i < lengthof(names); i++)
+		(void) setenv(psprintf(RAISED "%s", names[i]),
+					  lacks_resources ? GetConfigOption(names[i], false, false) : "0", 1);
+}
+
+/*
  * This runs after the sockets and shared memory are gone, and before postmaster.pid is removed.  PostgreSQL gives up for good if its startup
  * process fails, as it does on a full disk, although that process runs all the time on a standby.
  */
@@ -185,6 +203,8 @@ static void at_exit(int code, Datum argument)
 	(void) alarm(0);
 	if (node_file != NULL)
 		member_guard_repair();
+	if (!is_stopped)
+		pass_on_resources();
 	if (restarts->requester != 0)
 		execute_again(0);
 	else if (code != 0 && postmaster_lacks_resources())
@@ -307,6 +327,10 @@ static void override(const char *name, const char *value)
 
 static bool raise_to(const char *name, int current, int needed, bool is_dry_run)
 {
+	const char *raised = getenv(psprintf(RAISED "%s", name));
+
+	if (raised != NULL && !is_dry_run)
+		needed = Max(needed, (int) strtol(raised, NULL, 10));
 	if (current < needed && !is_dry_run)
 		override(name, psprintf("%d", needed));
 	return current < needed;
@@ -391,7 +415,8 @@ static void override_settings(void)
 	override("primary_conninfo", describe_primary());
 	if (wal_level < WAL_LEVEL_REPLICA)
 		override("wal_level", "replica");
-	(void) raise_to("max_replication_slots", max_replication_slots, SENDERS_AND_SLOTS_MIN, false);
+	(void) raise_to("max_replication_slots", max_replication_slots,
+					Max(SENDERS_AND_SLOTS_MIN, reserve_count_slots()), false);
 	(void) raise_to("max_wal_senders", max_wal_senders, SENDERS_AND_SLOTS_MIN, false);
 	/* Only a promotion can lower the values in the WAL, and only a standby that takes no connections can get there with lower ones. */
 	if (unlink(LOWER_SIGNAL_FILE) == 0)

@@ -161,7 +161,7 @@ static bool log_in(Permit permit, MemoryContext memory)
 		connection.reply = (Reply){0};
 		if (connection.control->term != permit.term)
 			return false;
-		if (senders_dial(&connection.link, connection.control, &permit.reach, true) &&
+		if (senders_dial(&connection.link, connection.control, &permit.reach, NULL, true) &&
 			senders_read_reply(&connection.link, &connection.reply) != 0)
 			return true;
 		link_close(&connection.link);

@@ -19,6 +19,7 @@
 #include "storage/fd.h"
 
 #include "pg_compat.h"
+#include "engines/physical/board.h"
 #include "engines/physical/data_files.h"
 #include "engines/physical/disk_space.h"
 #include "engines/physical/local_wal.h"
@@ -34,6 +35,8 @@
 /* pg_wal and each tablespace can be on a file system of its own, so they have their stages inside them. */
 #define INNER_STAGE "pgsql_tmp_stage"
 #define WAL_STAGE XLOGDIR "/" INNER_STAGE
+/* Has a link to each stage of a clone in a tablespace, because this node may not know of those tablespaces otherwise. */
+#define CLONE_LINKS NODE_DIRECTORY "/clone"
 #define SLOT "pg_replslot/" SLOT_NAME
 #define SAVED_SLOT NODE_DIRECTORY "/slot"
 #define REWIND_ATTEMPTS 3
@@ -458,6 +461,7 @@ static char *map_tablespace(char *row)
 								DataDir, atooid(row))));
 	file_make_directory(location);
 	file_remove_tree(file_join(location, INNER_STAGE));
+	file_make_link(file_join(location, INNER_STAGE), psprintf(CLONE_LINKS "/%u", atooid(row)));
 	appendStringInfoString(option, "--tablespace-mapping=");
 	append_escaped(option, path);
 	appendStringInfoChar(option, '=');
@@ -498,6 +502,50 @@ static bool has_room_for_clone(const struct control *control, List *tablespaces)
 	return disk_has_room_for_clone(add_part(parts, (ClonePart){"base", "base", other_bytes}));
 }
 
+/* pg_control goes first, because it marks a clone as complete. */
+static void remove_clone(void)
+{
+	ListCell *cell;
+
+	file_remove_tree(STAGE "/" XLOG_CONTROL_FILE);
+	remove_stage();
+	foreach (cell, file_names_in(CLONE_LINKS))
+	{
+		char *stage = file_link_target(file_join(CLONE_LINKS, lfirst(cell)));
+
+		if (stage != NULL && pg_str_endswith(stage, "/" INNER_STAGE))
+			file_remove_tree(stage);
+	}
+	file_remove_tree(CLONE_LINKS);
+}
+
+static void remove_clone_unless_wanted(void)
+{
+	if (pg_atomic_read_u32(&physical_board->is_cloning) == 0 && node_file->phase == REJOIN_NONE)
+		remove_clone();
+}
+
+void rejoin_remove_abandoned_clone(void)
+{
+	if (file_exists(CLONE_LINKS))
+		tunnel_run_between_jobs(remove_clone_unless_wanted);
+}
+
+/* Without a temporary slot, the clone relies on the primary's own, as it does anyway from the end of the backup until it streams. */
+static bool choose_slot(const struct control *control, List **words)
+{
+	List *values;
+
+	if (!tunnel_query(
+			control,
+			"SELECT count(*) < current_setting('max_replication_slots')::int FROM pg_replication_slots",
+			&values))
+		return false;
+	if (strcmp(linitial(values), "t") != 0)
+		*words = lappend(*words, "--no-slot");
+	return true;
+}
+
 /* A page with a bad checksum on the primary is no reason to leave the cluster without a standby. */
 bool rejoin_stage_clone(const struct control *control)
 {
@@ -506,19 +554,17 @@ bool rejoin_stage_clone(const struct control *control)
 	List *tablespaces;
 	ListCell *cell;
 
-	remove_stage();
-	if (!list_tablespaces(control, &tablespaces))
+	remove_clone();
+	if (!list_tablespaces(control, &tablespaces) || !choose_slot(control, &words))
 		return false;
+	file_make_directory(CLONE_LINKS);
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));
 	if (!has_room_for_clone(control, tablespaces))
 		return false;
 	if (tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums"))))
 		return true;
-	remove_stage();
-	foreach (cell, tablespaces)
-		if (locate(lfirst(cell)) != NULL)
-			file_remove_tree(file_join(locate(lfirst(cell)), INNER_STAGE));
+	remove_clone();
 	return false;
 }
 

@@ -19,6 +19,8 @@ extern void rejoin_forget_cluster(void);
 extern bool rejoin_stage_clone(const struct control *control);
 /* For the steward, which then restarts the server. */
 extern void rejoin_order_install(void);
+/* For the WAL keeper: frees the space of a clone that was interrupted, unless another one has begun. */
+extern void rejoin_remove_abandoned_clone(void);
 extern void rejoin_order_rewind(const struct control *control, struct wal_position replayed);
 /* In the postmaster or the startup process: the next rejoin replaces the data with an empty database, which then clones the primary. */
 extern void rejoin_order_discard(void);

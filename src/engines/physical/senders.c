@@ -13,6 +13,7 @@
 #include "access/table.h"
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "common/relpath.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
@@ -26,9 +27,11 @@
 #include "pg_compat.h"
 #include "engines/physical/board.h"
 #include "engines/physical/local_wal.h"
+#include "engines/physical/reserve.h"
 #include "engines/physical/senders.h"
 #include "engines/physical/tablespaces.h"
 #include "engines/physical/timelines.h"
+#include "engines/physical/unreadable.h"
 #include "serving/guard/relay_role.h"
 #include "serving/relay/dial.h"
 #include "serving/session/builtins.h"
@@ -64,7 +67,7 @@ static char *store_text(const struct control *control, uint32 node_id)
 /* ---------------------------------------------------------------- on the node that logs in */
 
 bool senders_dial(Link *link, const struct control *control, const struct wal_position *reach,
-				  bool is_replication)
+				  const char *database, bool is_replication)
 {
 	int primary = control_place(control, control->primary_id);
 	const char *request =
@@ -73,7 +76,8 @@ bool senders_dial(Link *link, const struct control *control, const struct wal_po
 				 (unsigned long long) (reach != NULL ? reach->lsn : 0));
 
 	return dial_peer(link, &control->config, control->primary_id,
-					 primary >= 0 ? control->nodes[primary].report.address : "", request, is_replication);
+					 primary >= 0 ? control->nodes[primary].report.address : "", database, request,
+					 is_replication);
 }
 
 bool senders_take_message(Link *link, char type, StringInfo body, Reply *reply)
@@ -86,6 +90,8 @@ bool senders_take_message(Link *link, char type, StringInfo body, Reply *reply)
 			reply->verdict = VERDICT_DIVERGED;
 		else if (reply != NULL && strcmp(sqlstate, SQLSTATE_TOO_OLD) == 0)
 			reply->verdict = VERDICT_TOO_OLD;
+		else if (reply != NULL)
+			reply->lacks_database = strcmp(sqlstate, "3D000") == 0 || strcmp(sqlstate, "55000") == 0;
 		return link_fail(link, "That node reported: %s.", reply_field(body->data, PG_DIAG_MESSAGE_PRIMARY));
 	}
 	if (type != 'D' || reply == NULL || reply->values == NULL)
@@ -253,11 +259,14 @@ static void override_settings(void)
  */
 static Datum stat_own_file(PG_FUNCTION_ARGS)
 {
+	const char *path = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	char name[MAXPGPATH];
 	Oid tablespace;
 
 	StaticAssertStmt(MAXPGPATH == 1024, "the format has the length of a path");
-	if (sscanf(text_to_cstring(PG_GETARG_TEXT_PP(0)), "pg_tblspc/%u/%1023[^/]", &tablespace, name) == 2 &&
+	if (unreadable_is_foreign(path))
+		PG_RETURN_NULL();
+	if (sscanf(path, "pg_tblspc/%u/%1023[^/]", &tablespace, name) == 2 &&
 		strcmp(name, TABLESPACE_VERSION_DIRECTORY) != 0)
 		PG_RETURN_NULL();
 	return pg_stat_file(fcinfo);
@@ -299,6 +308,8 @@ static void check_request(uint32 node_id, const char *request)
 		while (!try_take_entry(term, node_id))
 			pause_or_refuse(term, deadline);
 	}
+	else if (am_walsender)
+		reserve_admit_clone(node_id);
 }
 
 /* U34: a test login skips only what depends on this node being the primary. */
@@ -326,7 +337,14 @@ void senders_repair_role(void)
 /* No standby can log in until this has committed, so it does not wait for them. */
 void paxoskv_role_keeper_main(Datum argument)
 {
+	bool lacks_database;
+
 	worker_start(NULL);
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	lacks_database = paxos_shared->report.database == DATABASE_MISSING;
+	LWLockRelease(paxos_shared->status_lock);
+	/* Nobody can create paxoskv.database until the standbys have logged in. */
+	worker_connect(lacks_database ? Template1DbOid : InvalidOid);
 	worker_begin_transaction("maintaining the relay role");
 	relay_role_maintain();
 	/* This worker runs after every promotion, and so before any rewind. */
@@ -481,6 +499,7 @@ void senders_tend(struct steward_facts *facts)
 {
 	SendersBoard board;
 
+	reserve_reclaim();
 	SpinLockAcquire(&physical_board->senders.mutex);
 	board = physical_board->senders;
 	SpinLockRelease(&physical_board->senders.mutex);

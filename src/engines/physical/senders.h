@@ -14,12 +14,13 @@
 
 /* "reach" is the position from which this node wants to stream, or NULL for a copy.  The caller reads the greeting. */
 extern bool senders_dial(Link *link, const struct control *control, const struct wal_position *reach,
-						 bool is_replication);
+						 const char *database, bool is_replication);
 
 typedef struct Reply
 {
 	List **values; /* if set, receives the columns of all rows */
 	enum stream_verdict verdict;
+	bool lacks_database; /* it does not exist, or accepts no connections */
 } Reply;
 
 /* Takes one message into account.  Returns false if that is an error. */

@@ -297,7 +297,6 @@ static void check_builtin(Oid function)
 		return;
 	is_application = true;
 	pass_gate(NULL);
-	/* Replay needs the same lock table, and ends the server if that is full. */
 	if (is_lock && RecoveryInProgress())
 		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 						errmsg("cannot take an advisory lock on a standby"),

@@ -71,22 +71,36 @@ static bool outranks(uint32 node_id, uint32 other_id)
 	return result;
 }
 
+static uint64 life_of(const struct steward_facts *facts, uint32 node_id)
+{
+	int place = control_place(facts->control, node_id);
+
+	return place >= 0 && (facts->live >> place & 1) != 0 ? facts->control->nodes[place].report.life : 0;
+}
+
 /*
  * G8: returns whether the node has been the best successor for long enough, without a restart.  Otherwise a node that keeps crashing would keep
- * taking over.  This has to be called in every turn, so that it notices an interruption.
+ * taking over.  A burst of writes makes any standby lag, so a lag restarts the wait only if it lasts just as long.  This has to be called in every
+ * turn, so that it notices an interruption.
  */
 static bool has_proven_stable(const struct steward_facts *facts, uint32 node_id)
 {
+	static uint32 watched_id = 0;
 	static uint64 watched_life = 0;
 	static uint64 since_ms;
-	int place = control_place(facts->control, node_id);
-	uint64 life = place >= 0 ? facts->control->nodes[place].report.life : 0;
+	static uint64 ready_ms;
+	uint64 wait_ms = PREFERENCE_WAIT_TIMEOUTS * (uint64) paxoskv_election_timeout;
+	uint64 life = life_of(facts, node_id);
 
+	if (life != watched_life && watched_life != 0 && life_of(facts, watched_id) == watched_life &&
+		(node_id == 0 || outranks(watched_id, node_id)) && facts->now_ms < ready_ms + wait_ms)
+		return false;
 	if (life != watched_life)
 		since_ms = facts->now_ms;
+	watched_id = node_id;
 	watched_life = life;
-	return life != 0 &&
-		   facts->now_ms >= since_ms + PREFERENCE_WAIT_TIMEOUTS * (uint64) paxoskv_election_timeout;
+	ready_ms = facts->now_ms;
+	return life != 0 && facts->now_ms >= since_ms + wait_ms;
 }
 
 struct control_transfer switchover_find_relief(const struct steward_facts *facts)

@@ -34,6 +34,8 @@
 #define BUFFER_BYTES (128 * 1024)
 
 static const struct control *source; /* NULL during a login or a probe */
+/* The one in which the last query has run, or NULL for the usual one.  A job's programs use it too. */
+static const char *database;
 
 /* ---------------------------------------------------------------- processes */
 
@@ -53,11 +55,33 @@ static pid_t fork_child(void)
 	return 0;
 }
 
+/* All descendants inherit the lock.  Returns -1 if "flags" has LOCK_NB, and a job is running. */
+static int lock_out_jobs(int flags)
+{
+	int lock = open(LOCK_FILE, O_RDWR | O_CREAT, S_IRUSR | S_IWUSR);
+
+	if (lock >= 0 && flock(lock, LOCK_EX | flags) == 0)
+		return lock;
+	if (errno != EWOULDBLOCK)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("could not lock file \"%s\": %m", LOCK_FILE)));
+	(void) close(lock);
+	return -1;
+}
+
+void tunnel_run_between_jobs(void (*work)(void))
+{
+	int lock = lock_out_jobs(LOCK_NB);
+
+	if (lock < 0)
+		return;
+	work();
+	(void) close(lock);
+}
+
 pid_t tunnel_start_job(bool (*job)(const struct control *control), const struct control *control)
 {
 	pid_t child = fork_child();
 	sigset_t none;
-	int lock;
 
 	/* Both processes set the group, so that it exists whichever runs first. */
 	if (child >= 0)
@@ -71,9 +95,7 @@ pid_t tunnel_start_job(bool (*job)(const struct control *control), const struct 
 		(void) signal(number, number == SIGPIPE ? SIG_IGN : SIG_DFL);
 	(void) sigemptyset(&none);
 	(void) sigprocmask(SIG_SETMASK, &none, NULL);
-	/* All descendants inherit the lock. */
-	if ((lock = open(LOCK_FILE, O_RDWR | O_CREAT, S_IRUSR | S_IWUSR)) < 0 || flock(lock, LOCK_EX) != 0)
-		ereport(FATAL, (errcode_for_file_access(), errmsg("could not lock file \"%s\": %m", LOCK_FILE)));
+	(void) lock_out_jobs(0);
 	_exit(job(control) ? 0 : 1);
 }
 
@@ -139,7 +161,28 @@ static bool log_in(const struct control *control, Link *link, bool is_replicatio
 {
 	*link = (Link){.await = await};
 	source = NULL;
-	return senders_dial(link, control, NULL, is_replication);
+	return senders_dial(link, control, NULL, database, is_replication);
+}
+
+/* Any database will do for a copy.  A session in template1 holds up CREATE DATABASE, so that comes last. */
+static bool open_session(const struct control *control, Link *link)
+{
+	static const char *const databases[] = {NULL, "postgres", "template1"};
+
+	for (size_t i = 0; i < lengthof(databases); i++)
+	{
+		Reply reply = {0};
+
+		database = databases[i];
+		if (!log_in(control, link, false))
+			break;
+		if (senders_read_reply(link, &reply) == REPLY_READY_FOR_QUERY)
+			return true;
+		link_close(link);
+		if (!reply.lacks_database)
+			break;
+	}
+	return false;
 }
 
 static bool run_query(const struct control *control, Link *link, const char *sql, List **values)
@@ -147,11 +190,10 @@ static bool run_query(const struct control *control, Link *link, const char *sql
 	bool is_good;
 
 	*values = NIL;
-	if (!log_in(control, link, false))
+	if (!open_session(control, link))
 		return false;
-	is_good = senders_read_reply(link, NULL) == REPLY_READY_FOR_QUERY;
 	source = sql[0] != '\0' ? control : NULL;
-	is_good = is_good && link_send(link, 'Q', sql, (int) strlen(sql) + 1) &&
+	is_good = link_send(link, 'Q', sql, (int) strlen(sql) + 1) &&
 			  senders_read_reply(link, &(Reply){.values = values}) == REPLY_READY_FOR_QUERY;
 	if (is_good)
 		(void) link_send(link, 'X', "", 0);

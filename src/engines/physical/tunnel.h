@@ -21,6 +21,8 @@
  * parent, and first waits for all processes of earlier jobs.  Its exit status is 0 if the function returns true.
  */
 extern pid_t tunnel_start_job(bool (*job)(const struct control *control), const struct control *control);
+/* Calls the function unless a job is running.  A job that starts meanwhile waits for it. */
+extern void tunnel_run_between_jobs(void (*work)(void));
 
 /* The rest is for jobs.  This runs the program that the first word names, in the server's directory of programs. */
 extern bool tunnel_run(const struct control *control, List *words);

@@ -12,6 +12,7 @@
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
 #include "miscadmin.h"
+#include "postmaster/bgwriter.h"
 #include "replication/slot.h"
 #include "replication/walreceiver.h"
 
@@ -27,6 +28,7 @@
 #include "engines/physical/postmaster.h"
 #include "engines/physical/rejoin.h"
 #include "engines/physical/replay.h"
+#include "serving/term/term.h"
 #include "store/apply/log_segments.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -36,6 +38,8 @@
 
 #define TURN_MS 200
 #define NOTE_SYNC_MS 1000
+/* The sessions get this long to move to a new primary, before its first checkpoint may compete with them for the disk. */
+#define FIRST_CHECKPOINT_MS 5000
 /* The WAL that is retained takes no more than this share of the space that would be free without it. */
 #define DISK_SHARE_DIVISOR 3
 
@@ -152,6 +156,23 @@ static void retain_wal(WalKeeper *keeper)
 
 /* ---------------------------------------------------------------- other chores */
 
+/* Until that checkpoint, pg_control names the previous timeline, and pgBackRest refuses to take a backup.  PostgreSQL would spread it. */
+static void hurry_first_checkpoint(void)
+{
+	static uint64 due_ms = 0;
+	TimeLineID timeline;
+	XLogRecPtr redo;
+
+	if (due_ms == 0 && primary_active_term() != 0)
+		due_ms = clock_ms() + FIRST_CHECKPOINT_MS;
+	if (due_ms == 0 || clock_ms() < due_ms)
+		return;
+	due_ms = PG_UINT64_MAX;
+	GetOldestRestartPoint(&redo, &timeline);
+	if (timeline != GetWALInsertionTimeLine())
+		RequestCheckpoint(CHECKPOINT_IMMEDIATE);
+}
+
 static long take_turn(void *state, bool has_new_settings)
 {
 	WalKeeper *keeper = state;
@@ -168,6 +189,7 @@ static long take_turn(void *state, bool has_new_settings)
 	archiving_follow();
 	replay_watch();
 	condition_measure();
+	hurry_first_checkpoint();
 	if (postmaster_has_stale_settings())
 	{
 		ereport(LOG,
@@ -178,6 +200,7 @@ static long take_turn(void *state, bool has_new_settings)
 	{
 		member_guard_repair();
 		node_file_sync();
+		rejoin_remove_abandoned_clone();
 		keeper->synced_ms = clock_ms();
 	}
 	/* In other modes the apply worker does this, but it does not run on a standby. */

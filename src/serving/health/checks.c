@@ -208,6 +208,9 @@ static const struct
 	{VITAL_STORAGE_FAILS, "data_disk", "has I/O errors, overdue I/O or corrupt pages in its database",
 	 "See its server log, and repair the disk. If data is damaged, call paxos_resync() there, or replace the "
 	 "node."},
+	{VITAL_HAS_UNREADABLE_FILE, "data_disk",
+	 "cannot read a file in its data directory, so no node could clone it",
+	 "Remove the file that its server log names, such as lost+found, or let the server's user read it."},
 	{VITAL_WORKER_MISSING, "workers", "has a paxoskv worker that is stuck or not running",
 	 "See pg_stat_activity and the server log on that node."},
 	{VITAL_WORKER_SLOTS_LOW, "workers", "has too few free background worker slots",

@@ -435,9 +435,9 @@ static bool log_in_as_peer(Dial *dial, const struct paxos_config *config, uint32
 }
 
 bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
-			   const char *request, bool is_replication)
+			   const char *database, const char *request, bool is_replication)
 {
-	Dial dial = {.link = link};
+	Dial dial = {.link = link, .database = database};
 
 	if (log_in_as_peer(&dial, config, node_id, address, request, is_replication))
 		return true;

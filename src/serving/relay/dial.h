@@ -22,11 +22,11 @@ extern bool dial_primary(Link *link, const TermView *view, const Claim *claim);
  */
 extern bool dial_resume(Link *link, StringInfo messages);
 /*
- * U9: connects to that node with a request for its engine, as a WAL sender or as a session in paxoskv.database.  The link must have its own
- * await().  On success, the caller reads the server's greeting, or its refusal.
+ * U9: connects to that node with a request for its engine, as a WAL sender or as a session.  The link must have its own await().  If "database"
+ * is NULL, it is this session's, or else paxoskv.database.  On success, the caller reads the server's greeting, or its refusal.
  */
 extern bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,
-					  const char *request, bool is_replication);
+					  const char *database, const char *request, bool is_replication);
 /*
  * U34: makes such a login as a test, in that database, or as a WAL sender if it is NULL.  The link is closed afterwards.  If "others" is not
  * NULL, it gets the names of some databases to which other rules of that node's pg_hba.conf apply.

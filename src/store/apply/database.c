@@ -62,16 +62,7 @@ static void look_for_database(ApplyWorker *apply)
 	while (!OidIsValid(oid = find_database()))
 	{
 		if (!said)
-			ereport(
-				LOG,
-				(errmsg("paxoskv is waiting for database \"%s\" to be created", paxoskv_database),
-				 paxoskv_physical
-					 ? errdetail(
-						   "Other nodes cannot copy this one without it, so a new cluster gets no primary.")
-					 : 0,
-				 paxoskv_physical ? errhint("If CREATE DATABASE fails, run all nodes with paxoskv.database "
-											"set to \"postgres\" until you have created the database.")
-								  : 0));
+			ereport(LOG, (errmsg("paxoskv is waiting for database \"%s\" to be created", paxoskv_database)));
 		said = true;
 		apply_report(apply, DATABASE_MISSING, false, detail);
 		apply_wait(APPLY_MISSING_POLL_MS);

@@ -33,6 +33,8 @@ typedef struct EngineHooks
 	Size (*shmem_size)(void);
 	/* In the postmaster, after the store has attached, and again after each crash. */
 	void (*shmem_attach)(void);
+	/* A client has passed authentication as that role.  This may still refuse it. */
+	void (*login_passed)(const char *role);
 	/* A client has not passed authentication as that role. */
 	void (*login_failed)(const char *role);
 

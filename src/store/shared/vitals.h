@@ -45,6 +45,7 @@ typedef enum Vital
 	VITAL_PROBES_LOGINS = 1 << 27,  /* U34: it makes test logins at the other voters */
 	VITAL_ACCEPTS_PROBES = 1 << 28, /* and theirs should work */
 	VITAL_REFUSES_WRITES = 1 << 29, /* unarchived WAL has nearly filled its disk */
+	VITAL_HAS_UNREADABLE_FILE = 1 << 30,
 	/* This one occurs in all modes. */
 	VITAL_RELOAD_FAILED = 1 << 26
 } Vital;

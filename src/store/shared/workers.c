@@ -92,7 +92,7 @@ static const WorkerType worker_types[] = {
 				 .wait_event = "PaxoskvPrimary"},
 	[WAL_KEEPER] = {"paxoskv WAL keeper", "paxoskv_wal_keeper_main", IF_PHYSICAL, .connects_itself = true,
 					.wait_event = "PaxoskvStorage"},
-	[ROLE_KEEPER] = {"paxoskv role keeper", "paxoskv_role_keeper_main", FOR_ONE_JOB,
+	[ROLE_KEEPER] = {"paxoskv role keeper", "paxoskv_role_keeper_main", FOR_ONE_JOB, .connects_itself = true,
 					 .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
 	[LOGIN_PROBER] = {"paxoskv login prober", "paxoskv_login_prober_main", IF_PHYSICAL,
 					  .connects_itself = true, .wait_event = "PaxoskvRelay"},

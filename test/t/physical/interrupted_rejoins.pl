@@ -115,11 +115,11 @@ for my $phase (qw(staged moving))
 
 {
 	my $id = $cluster->settle;
-	my $stray = $cluster->node($cluster->diverge('UPDATE big SET n = 0'))->data_dir . '/stray';
+	my $stray = $cluster->node($cluster->diverge('UPDATE big SET n = 0'))->data_dir . '/global/stray';
 	append_to_file($stray, 'x');
 	chmod 0, $stray;
 	$cluster->start($id);
-	ok($cluster->wait_for_log($id, qr/could not open file "stray"/), 'an unreadable file on the primary is reported');
+	ok($cluster->wait_for_log($id, qr/could not open file "global\/stray"/), 'an unreadable file on the primary is reported');
 	unlink $stray;
 	is_whole($id, 'rewind', '... and does not cost the node its data');
 }
