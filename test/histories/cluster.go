@@ -36,6 +36,10 @@ type cluster struct {
 	hurry        atomic.Bool // the clients do not pause between transactions
 	dropped      []string    // the router's rules
 	replacements int
+
+	occasion     string // describes the current fault
+	mostAttempts attempts
+	excesses     []error // of the limits on those
 }
 
 func (c *cluster) check(err error) {
@@ -106,6 +110,7 @@ func (c *cluster) form() {
 		peers = append(peers, fmt.Sprintf("%d=%s", n.id, n.peerAddress()))
 	}
 	seed := c.pick(c.nodes)
+	c.check(seed.createArchive())
 	for _, n := range c.nodes {
 		c.check(n.plugIn())
 		c.initialize(n, fmt.Sprintf("paxoskv.peers = '%s'\n", strings.Join(peers, ",")), n == seed)

@@ -12,11 +12,12 @@ import (
 )
 
 type fault struct {
-	name     string
-	strike   func(c *cluster, victim *node)
-	victim   func(c *cluster) *node
-	mayClone bool           // whether a node may need a full copy afterwards
-	explains *regexp.Regexp // the alarms in the servers' logs that it causes
+	name         string
+	strike       func(c *cluster, victim *node)
+	victim       func(c *cluster) *node
+	needsHealthy bool           // whether it waits for the verdict "healthy", after which the failover must work
+	mayClone     bool           // whether a node may need a full copy afterwards
+	explains     *regexp.Regexp // the alarms in the servers' logs that it causes
 }
 
 var (
@@ -26,9 +27,9 @@ var (
 )
 
 var faults = []fault{
-	{name: "kill-primary", strike: kill, victim: thePrimary},
+	{name: "kill-primary", strike: kill, victim: thePrimary, needsHealthy: true},
 	{name: "kill-standby", strike: kill, victim: aStandby},
-	{name: "freeze-primary", strike: freeze, victim: thePrimary},
+	{name: "freeze-primary", strike: freeze, victim: thePrimary, needsHealthy: true},
 	{name: "freeze-standby", strike: freeze, victim: aStandby},
 	{name: "kill-backend", strike: killBackend, victim: anyNode, explains: killedProcess},
 	{name: "stop-primary", strike: shutDown, victim: thePrimary},
@@ -43,7 +44,7 @@ var faults = []fault{
 	{name: "power-loss-all", strike: loseAllPower, victim: thePrimary, mayClone: true},
 	{name: "full-disk", strike: fillDisk, victim: anyNode, mayClone: true, explains: diskIsFull},
 	{name: "kill-two", strike: killTwo, victim: thePrimary, mayClone: true},
-	{name: "kill-winner", strike: killWinner, victim: thePrimary, mayClone: true},
+	{name: "kill-winner", strike: killWinner, victim: thePrimary, needsHealthy: true, mayClone: true},
 	{name: "interrupt-rewind", strike: interruptRewind, victim: thePrimary, mayClone: true},
 	{name: "interrupt-clone", strike: interruptClone, victim: nextToReplace, mayClone: true},
 	{name: "replace", strike: replace, victim: nextToReplace, mayClone: true},
@@ -52,6 +53,10 @@ var faults = []fault{
 	{name: "remove-signal", strike: removeStandbySignal, victim: thePrimary, mayClone: true},
 	{name: "reset-wal", strike: resetWAL, victim: anyNode, mayClone: true},
 	{name: "promote-standby", strike: promoteStandby, victim: aStandby},
+	{name: "long-outage", strike: outlastWAL, victim: aStandby, mayClone: true},
+	{name: "failing-archive", strike: breakArchive, victim: thePrimary},
+	{name: "login-rules", strike: lockOutRelay, victim: anyNode},
+	{name: "clone-without-room", strike: cloneWithoutRoom, victim: aStandby, mayClone: true},
 }
 
 func thePrimary(c *cluster) *node { return c.primary }
@@ -348,9 +353,9 @@ func (c *cluster) wipe(victim *node) (call string) {
 	return fmt.Sprintf("SELECT paxos_replace_node(%d, %d, '%s', request_id => 'replacement %d')", oldID, victim.id, victim.peerAddress(), c.replacements)
 }
 
-// admit repeats the call, which its request ID makes safe, on whichever node is the primary.
-func (c *cluster) admit(call string) {
-	c.await("the replacement", recoveryPatience, func() error {
+// onPrimary repeats the call on whichever node is the primary. That must be safe, as a request ID makes it for a replacement.
+func (c *cluster) onPrimary(call string) {
+	c.await(call, recoveryPatience, func() error {
 		primary, _, err := c.findPrimary(c.nodes)
 		if err == nil {
 			if err = primary.administer(c.ctx, "postgres", call); err != nil {
@@ -361,7 +366,7 @@ func (c *cluster) admit(call string) {
 	})
 }
 
-func replace(c *cluster, victim *node) { c.admit(c.wipe(victim)) }
+func replace(c *cluster, victim *node) { c.onPrimary(c.wipe(victim)) }
 
 func interruptClone(c *cluster, victim *node) {
 	call := c.wipe(victim)
@@ -369,7 +374,7 @@ func interruptClone(c *cluster, victim *node) {
 	admitted := make(chan struct{})
 	go func() {
 		defer close(admitted)
-		c.admit(call)
+		c.onPrimary(call)
 	}()
 	c.interruptCopy("pg_basebackup", victim, source, time.Second)
 	<-admitted

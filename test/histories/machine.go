@@ -185,6 +185,15 @@ func (m machine) fillDisk() error {
 	return nil
 }
 
+// fillDiskBut leaves that many bytes free. It never fills the disk completely, not even for a moment.
+func (m machine) fillDiskBut(bytes int64) error {
+	var disk syscall.Statfs_t
+	if err := syscall.Statfs(m.disk(), &disk); err != nil {
+		return err
+	}
+	return shell(`fallocate --length "$2" "$1"`, m.ballast(), strconv.FormatInt(int64(disk.Bavail)*disk.Bsize-bytes, 10))
+}
+
 // isRunning tells whether any machine of this run has a process with that name.
 func isRunning(program string) bool {
 	files, _ := filepath.Glob("/proc/[0-9]*/comm")

@@ -118,7 +118,7 @@ func (n *node) initialize(settings string, isSeed bool) error {
 	if err := execute(n.command("initdb", arguments...)); err != nil {
 		return fmt.Errorf("initdb failed on %v: %w", n, err)
 	}
-	settings = fmt.Sprintf("%spaxoskv.node_id = %d\n%s", commonSettings, n.id, settings)
+	settings = fmt.Sprintf("%spaxoskv.node_id = %d\n%s", commonSettings+archiveSettings, n.id, settings)
 	return shell(`cd "$1"
 		printf %s "$2" >>postgresql.conf
 		printf %s "$3" >pg_hba.conf

@@ -63,15 +63,19 @@ func (r *physicalRun) examineLogs(occasion string, explains *regexp.Regexp) (rew
 
 // strike runs one fault, from a whole cluster to a whole cluster. A burst of load ensures that it meets commits in flight.
 func (r *physicalRun) strike(number int, f fault) effect {
+	if f.needsHealthy {
+		r.awaitHealthy()
+	}
 	victim := f.victim(r.cluster)
 	occasion := fmt.Sprintf("fault %d, %s of %v (primary: %v)", number, f.name, victim, r.primary)
+	r.occasion = occasion
 	r.hurry.Store(true)
 	r.sleep(60*time.Millisecond + r.upTo(60*time.Millisecond))
 	r.note("%s", occasion)
 	since := r.history.now()
 	f.strike(r.cluster, victim)
 	r.hurry.Store(false)
-	r.awaitWhole()
+	r.boundAttempts(r.awaitWhole)
 
 	e := effect{Fault: f.name, Pause: r.history.longestPause(since), Duration: time.Duration(r.history.now() - since)}
 	unsafeRewinds := 0
@@ -155,12 +159,16 @@ func (r *physicalRun) judgeAll() {
 		r.report("pg_amcheck finds nothing on any node", "", r.checkStructures())
 		detail, err := r.compareTables()
 		r.report("all nodes have equal tables", detail, err)
+		detail, err = r.checkArchive()
+		r.report("the WAL archive has no gap", detail, err)
 		stuck.Stop()
 	}
 	r.report("all nodes have equal files and pages",
 		fmt.Sprintf("%d pages in %d comparisons, and %d skipped as they were changing; at most %d unreferenced files on all nodes",
 			r.pages, r.comparisons, r.changing, r.unreferenced), errors.Join(r.differences...))
 	r.report("the cluster recovers from every fault by itself", fmt.Sprintf("%d faults", len(r.effects)), context.Cause(r.ctx))
+	r.report("each node serves again after few restarts and copies",
+		fmt.Sprintf("at most %d and %d", r.mostAttempts.restarts, r.mostAttempts.copies), errors.Join(r.excesses...))
 	r.kill(r.nodes...)
 	r.examineLogs("the final checks", nil)
 	r.report("no ordinary fault needs a clone", "", errors.Join(r.needlessClones...))
@@ -176,7 +184,10 @@ func (r *physicalRun) judgeAll() {
 
 func (r *physicalRun) run(kinds []fault, count int) {
 	r.form()
-	// The first clones prove that the message is still recognized.
+	// The first clones prove that the messages are still recognized.
+	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.attempts().restarts > 1 && n.attempts().copies > 0 }) {
+		r.fail(errors.New("the logs report no restart for a clone of the seed"))
+	}
 	if _, clones := r.examineLogs("the setup", nil); clones < len(r.nodes)-1 {
 		r.fail(fmt.Errorf("the logs report %d clones of the seed", clones))
 	}
