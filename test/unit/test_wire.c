@@ -429,7 +429,8 @@ static struct state_message full_state(void)
 	m.details.certificate_ends_at = INT64_MAX, m.details.ssl_ends_at = -1;
 	m.details.wal_limit = UINT64_MAX, m.details.replay_lag_ms = UINT64_MAX - 1;
 	m.details.catalog_xmin = UINT32_MAX, m.details.pending_restarts = UINT32_MAX - 1;
-	m.details.uptime_s = UINT64_MAX;
+	m.details.uptime_s = UINT64_MAX, m.details.archive_left_s = UINT64_MAX - 3;
+	m.details.backlog_ms = UINT64_MAX - 4, m.details.stall_ms = UINT64_MAX - 5;
 	memset(m.details.idle_slot, 's', sizeof(m.details.idle_slot) - 1);
 	memset(m.details.replay_error, 'e', sizeof(m.details.replay_error) - 1);
 	m.details.reload_mark = UINT64_MAX - 2;
