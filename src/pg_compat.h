@@ -316,6 +316,14 @@ static inline bool compat_in_transaction_block(void)
 #define compat_block_database(block) ((block)->rnode.dbNode)
 #endif
 
+/* Where the WAL summarizer would go on, or InvalidXLogRecPtr if there is none. */
+#if PG_VERSION_NUM >= 170000
+#include "postmaster/walsummarizer.h"
+#define compat_oldest_unsummarized_lsn() GetOldestUnsummarizedLSN(NULL, NULL)
+#else
+#define compat_oldest_unsummarized_lsn() InvalidXLogRecPtr
+#endif
+
 #if PG_VERSION_NUM >= 180000
 #define compat_handle_startup_interrupts ProcessStartupProcInterrupts
 #else

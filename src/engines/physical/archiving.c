@@ -23,6 +23,7 @@
 #include "engines/physical/tunnel.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
+#include "store/shared/shmem.h"
 
 /*
  * A failover cannot wait for a whole backlog to be rewritten.  Only its oldest segments can be in the archive already, and its newest is
@@ -33,6 +34,7 @@
 #define QUERY_BYTES (1024 * 1024)
 #define ROW_BYTES (32 * 1024)
 #define FETCH_PAUSE_MS 1000
+#define FETCH_PATIENCE_TIMEOUTS 15
 #define FETCHED_FILE XLOGDIR "/pgsql_tmp_fetched"
 
 /* The segment that contains a fork is complete only on the new timeline, so the last byte decides. */
@@ -194,6 +196,16 @@ static enum job_state ask_members(XLogSegNo segment, const char *name, int file)
 	return result;
 }
 
+/* A node that stays down must not make the others fill their disks.  While archiving fails, giving its segments up would free nothing. */
+static bool has_waited_in_vain(XLogSegNo segment, uint64 since_ms)
+{
+	VitalsBoard *board = &paxos_shared->state.vitals;
+
+	return clock_ms() > since_ms + FETCH_PATIENCE_TIMEOUTS * (uint64) paxoskv_primary_timeout &&
+		   GetFlushRecPtr(NULL) - segment * wal_segment_size > pg_atomic_read_u64(&board->wal_limit) &&
+		   (pg_atomic_read_u32(&board->physical) & VITAL_ARCHIVING_FAILS) == 0;
+}
+
 /*
  * Returns whether the segment has been queued, or given up.  Until then the announced position stays, so the members keep their copies.  Only
  * one segment at a time takes space here.
@@ -203,6 +215,7 @@ static bool fetch(XLogSegNo segment, const char *name)
 	static XLogSegNo settled = 0;
 	static bool has_warned = false;
 	static uint64 due_ms = 0;
+	static uint64 supplied_ms = 0;
 	enum job_state result;
 	int file;
 
@@ -212,6 +225,10 @@ static bool fetch(XLogSegNo segment, const char *name)
 		return false;
 	result = ask_members(segment, name, file);
 	(void) CloseTransientFile(file);
+	if (result == JOB_DONE || supplied_ms == 0)
+		supplied_ms = clock_ms();
+	else if (has_waited_in_vain(segment, supplied_ms))
+		result = JOB_FAILED;
 	if (result == JOB_DONE && durable_rename(FETCHED_FILE, psprintf(XLOGDIR "/%s", name), LOG) == 0)
 	{
 		(void) clear_padding(name, segment);

@@ -23,6 +23,7 @@
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
 #include "engines/physical/unreadable.h"
+#include "engines/physical/replay.h"
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
@@ -178,7 +179,7 @@ void condition_measure(void)
 	if (RecoveryInProgress())
 	{
 		promoted_at = GetCurrentTimestamp();
-		vitals |= measure_standby(&lag_ms);
+		vitals |= measure_standby(&lag_ms) | (replay_is_held() ? VITAL_REPLAY_BLOCKED : 0);
 		vitals_measure();
 	}
 	else if (archiving_fails(Max(promoted_at, PgStartTime)))

@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -18,6 +19,7 @@
 #include "replication/slot.h"
 #include "storage/fd.h"
 
+#include "pg_compat.h"
 #include "engines/physical/board.h"
 #include "engines/physical/data_files.h"
 #include "engines/physical/disk_space.h"
@@ -34,8 +36,10 @@
 #define RESERVE_BYTES_MAX (4096 * MB)
 /* What initdb makes, without its WAL. */
 #define EMPTY_DATA_BYTES (32 * MB)
+#define BTRFS_MAGIC 0x9123683E
+#define ZFS_MAGIC 0x2FC12FC1
 
-static uint64 free_bytes(const char *path)
+uint64 disk_room(const char *path)
 {
 	struct statvfs disk;
 
@@ -90,11 +94,16 @@ uint64 disk_lacks_wal_bytes(void)
 {
 	uint64 reserve = standby_reserve();
 
-	return reserve - Min(reserve, free_bytes(XLOGDIR));
+	return reserve - Min(reserve, disk_room(XLOGDIR));
 }
 
-static XLogRecPtr oldest_slot_lsn(XLogRecPtr lsn)
+static XLogRecPtr oldest_needed_lsn(XLogRecPtr lsn)
 {
+	XLogRecPtr unsummarized = compat_oldest_unsummarized_lsn();
+
+	lsn -= Min(lsn, (uint64) wal_keep_size_mb * MB);
+	if (unsummarized != InvalidXLogRecPtr)
+		lsn = Min(lsn, unsummarized);
 	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
 	for (int i = 0; i < max_replication_slots; i++)
 	{
@@ -112,12 +121,13 @@ static XLogRecPtr oldest_slot_lsn(XLogRecPtr lsn)
 /* PostgreSQL does this only at a restartpoint, which needs a new checkpoint record, for which a standby with a full disk has no room. */
 void disk_free_wal(XLogRecPtr redo)
 {
+	bool archives = XLogArchivingAlways() || !RecoveryInProgress();
 	XLogSegNo first;
 	ListCell *cell;
 
-	if (free_bytes(XLOGDIR) >= primary_reserve())
+	if (disk_room(XLOGDIR) >= primary_reserve())
 		return;
-	first = oldest_slot_lsn(redo - Min(redo, (uint64) wal_keep_size_mb * MB)) / wal_segment_size;
+	first = oldest_needed_lsn(redo) / wal_segment_size;
 	foreach (cell, file_names_in(XLOGDIR))
 	{
 		const char *name = lfirst(cell);
@@ -127,7 +137,8 @@ void disk_free_wal(XLogRecPtr redo)
 		if (!IsXLogFileName(name))
 			continue;
 		XLogFromFileName(name, &timeline, &segment, wal_segment_size);
-		if (segment < first && XLogArchiveCheckDone(name) && unlink(file_join(XLOGDIR, name)) == 0)
+		if (segment < first && (!archives || XLogArchiveCheckDone(name)) &&
+			unlink(file_join(XLOGDIR, name)) == 0)
 			XLogArchiveCleanup(name);
 	}
 }
@@ -158,7 +169,7 @@ static bool watch_archive(void)
 	XLogRecPtr archived = pg_atomic_read_u64(&physical_board->archived_lsn);
 	XLogRecPtr end = GetFlushRecPtr(NULL);
 	uint64 reserve = primary_reserve();
-	uint64 available = free_bytes(XLOGDIR);
+	uint64 available = disk_room(XLOGDIR);
 	bool is_out = archived != 0 && available < reserve && end > archived + standby_reserve() / 2;
 
 	if (pg_atomic_exchange_u32(&physical_board->refuses_writes, is_out) != (uint32) is_out)
@@ -219,6 +230,15 @@ static dev_t device_of(const char *path)
 	return stat(existing_ancestor(path), &status) == 0 ? status.st_dev : 0;
 }
 
+/* On these file systems, a file's size says little about the space that it takes. */
+static bool may_compress(const char *path)
+{
+	struct statfs disk;
+
+	return statfs(existing_ancestor(path), &disk) == 0 &&
+		   ((uint32) disk.f_type == BTRFS_MAGIC || (uint32) disk.f_type == ZFS_MAGIC);
+}
+
 /* Returns what those of the parts need that share a file system with "path".  *own gets what this node has of them. */
 static uint64 sum_parts(const List *parts, const char *path, uint64 *own)
 {
@@ -249,11 +269,13 @@ bool disk_has_room_for_clone(const List *parts)
 	foreach (cell, parts)
 	{
 		const char *path = ((const ClonePart *) lfirst(cell))->path;
-		uint64 available = free_bytes(existing_ancestor(path));
+		uint64 available = disk_room(existing_ancestor(path));
 		uint64 own;
 		uint64 needed = sum_parts(parts, path, &own);
 		uint64 freed = own - Min(own, EMPTY_DATA_BYTES + wal_segment_size);
 
+		if (may_compress(path))
+			continue;
 		lacking = Max(lacking, needed - Min(needed, available));
 		is_tight |= freed > 0 && available < needed + needed / 10;
 		fits_in_place &= needed - Min(needed, freed) <= available;

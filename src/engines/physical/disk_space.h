@@ -8,6 +8,8 @@
 
 #include "access/xlogdefs.h"
 
+/* Returns the maximum if that cannot be told. */
+extern uint64 disk_room(const char *path);
 /* Whether the data directory or pg_wal has less room than that many WAL segments. */
 extern bool disk_is_full(int n_segments);
 /* For the WAL keeper, at every turn. */

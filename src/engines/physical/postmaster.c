@@ -37,10 +37,11 @@
 #include "engines/physical/reserve.h"
 #include "engines/physical/timelines.h"
 #include "engines/physical/tunnel.h"
+#include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/vitals.h"
 
-/* Set in the environment of a postmaster that has restarted itself, to the last two fields of Restarts. */
+/* Set in the environment of a postmaster that has restarted itself, to the fields of Failures. */
 #define RESTARTED "PAXOSKV_RESTARTED"
 /* Likewise, followed by the name of a setting: the least value that it needs. */
 #define RAISED "PAXOSKV_RAISED_"
@@ -49,6 +50,8 @@
 #define FAILURE_PAUSE_MS 1000
 /* The pause grows with each failure, so this many take ten seconds. */
 #define FAILURES_MAX 4
+/* A clone that has not helped would only meet the same fault again, such as a missing library. */
+#define CLONE_PAUSE_S 3600
 /* A new postmaster has to write postmaster.pid before it loads this library, and exits for good if it cannot. */
 #define RESTART_DISK_BYTES (1024 * 1024)
 /* The postmaster itself has only a few files, and one socket for each address. */
@@ -63,10 +66,17 @@ typedef struct Restarts
 	volatile unsigned int
 		limit_s; /* if not 0, the restart's shutdown becomes an immediate one after that time */
 	volatile bool has_run;
-	pthread_mutex_t life;    /* see postmaster_is_alive() */
-	volatile int n_failures; /* how often in a row recovery has failed before the end of the WAL */
-	int lacked_space;        /* whether the disk was full at the last of those */
+	pthread_mutex_t life;       /* see postmaster_is_alive() */
+	volatile bool has_replayed; /* recovery has reached the end of the WAL */
 } Restarts;
+
+/* U39: what a postmaster tells the next one about its recovery. */
+typedef struct Failures
+{
+	int count;        /* how often in a row recovery has failed before the end of the WAL */
+	int lacked_space; /* whether the disk was full at the last of those */
+	long cloned_s;    /* when a clone was last used as the remedy, by the boot clock; or 0 */
+} Failures;
 
 static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
 
@@ -75,6 +85,7 @@ static pthread_mutex_t life_while_held;
 static volatile sig_atomic_t is_stopped = false;
 static struct sigaction server_actions[NSIG];
 static int n_lives = 0;
+static Failures failures;
 static Hold hold = HOLD_NONE;
 static char **arguments;
 static int first_output[2];
@@ -160,8 +171,7 @@ static void execute_again(long pause_ms)
 		return;
 	if (notify_socket != NULL)
 		notify_socket[0] = notify_start;
-	(void) setenv(RESTARTED,
-				  restarts != NULL ? psprintf("%d %d", restarts->n_failures, restarts->lacked_space) : "0 0",
+	(void) setenv(RESTARTED, psprintf("%d %d %ld", failures.count, failures.lacked_space, failures.cloned_s),
 				  1);
 	/* The logging collector exits once its pipe is closed. */
 	(void) dup2(first_output[0], STDOUT_FILENO);
@@ -205,6 +215,10 @@ static void at_exit(int code, Datum argument)
 		member_guard_repair();
 	if (!is_stopped)
 		pass_on_resources();
+	if (restarts->has_replayed)
+		failures.count = 0;
+	if (hold == HOLD_FOR_CLONE && node_file->phase != REJOIN_NONE)
+		failures.cloned_s = (long) (boot_clock_ms() / 1000);
 	if (restarts->requester != 0)
 		execute_again(0);
 	else if (code != 0 && postmaster_lacks_resources())
@@ -212,8 +226,8 @@ static void at_exit(int code, Datum argument)
 	/* PostgreSQL sets the start time just before it launches the startup process, so any earlier failure has another cause. */
 	else if (code != 0 && restart_after_crash && PgStartTime != 0 && has_had_wal())
 	{
-		restarts->lacked_space = disk_is_full(2);
-		execute_again(Min(++restarts->n_failures, FAILURES_MAX) * FAILURE_PAUSE_MS);
+		failures.lacked_space = disk_is_full(2);
+		execute_again((long) ++failures.count * FAILURE_PAUSE_MS);
 	}
 	else if (code != 0 && restart_after_crash && restarts->has_run)
 		execute_again(FAILURE_PAUSE_MS);
@@ -271,12 +285,23 @@ void postmaster_note_running(void)
 
 void postmaster_note_replayed(void)
 {
-	restarts->n_failures = 0;
+	restarts->has_replayed = true;
 }
 
 Hold postmaster_hold(void)
 {
 	return hold;
+}
+
+const char *postmaster_explain_hold(void)
+{
+	if (hold == HOLD_FOR_SPACE)
+		return "This node cannot recover, because its disk is full. Free some space, or enlarge it.";
+	if (hold == HOLD_FOR_OPERATOR)
+		return "This node's recovery keeps failing, although it has been cloned. Remove the cause that its "
+			   "server log names.";
+	return "This node's recovery keeps failing, so it cannot vote until it has cloned a primary. See its "
+		   "server log.";
 }
 
 /*
@@ -285,21 +310,17 @@ Hold postmaster_hold(void)
  */
 static void hold_recovery_if_it_fails(void)
 {
-	const char *failures = getenv(RESTARTED);
-	int n_failures = 0;
+	bool has_just_cloned =
+		failures.cloned_s != 0 && (long) (boot_clock_ms() / 1000) < failures.cloned_s + CLONE_PAUSE_S;
 
-	if (failures == NULL || sscanf(failures, "%d %d", &n_failures, &restarts->lacked_space) != 2)
+	if (failures.count < FAILURES_MAX)
 		return;
 	/* After a hold, recovery gets one more attempt. */
-	restarts->n_failures = Min(n_failures, FAILURES_MAX - 1);
-	if (n_failures < FAILURES_MAX)
-		return;
-	hold = restarts->lacked_space ? HOLD_FOR_SPACE : HOLD_FOR_CLONE;
+	failures.count = FAILURES_MAX - 1;
+	hold = failures.lacked_space ? HOLD_FOR_SPACE : has_just_cloned ? HOLD_FOR_OPERATOR : HOLD_FOR_CLONE;
 	SetConfigOption("restore_command", "exec sleep 2147483647", PGC_POSTMASTER, PGC_S_OVERRIDE);
 	ereport(LOG, (errmsg("paxoskv is suspending recovery, because it has failed repeatedly"),
-				  hold == HOLD_FOR_SPACE
-					  ? errdetail("It will resume when the disk has room.")
-					  : errdetail("The node will clone the primary, or retry if that is impossible.")));
+				  errdetail_internal("%s", postmaster_explain_hold())));
 }
 
 void postmaster_restart_cleanly(unsigned int limit_s)
@@ -433,6 +454,7 @@ pg_noreturn static void rejoin(void)
 	pid_t job = tunnel_start_job(rejoin_at_start, NULL);
 	int status = -1;
 
+	failures.count = 0;
 	while (job > 0 && waitpid(job, &status, WNOHANG) == 0)
 		if (!pause_unless_stopped(POLL_MS))
 			(void) kill(-job, SIGKILL);
@@ -521,6 +543,9 @@ void postmaster_start(void)
 						errdetail("The server would write WAL that its cluster does not know of.")));
 	open_node_file();
 	save_command_line();
+	if (getenv(RESTARTED) != NULL && sscanf(getenv(RESTARTED), "%d %d %ld", &failures.count,
+											&failures.lacked_space, &failures.cloned_s) != 3)
+		failures = (Failures){0};
 	if (node_file->phase == REJOIN_NONE)
 		member_guard_check_data();
 	if (node_file->phase != REJOIN_NONE)

@@ -13,7 +13,8 @@ typedef enum Hold
 {
 	HOLD_NONE,
 	HOLD_FOR_SPACE,
-	HOLD_FOR_CLONE
+	HOLD_FOR_CLONE,
+	HOLD_FOR_OPERATOR
 } Hold;
 
 /* While the library is preloaded.  U26: whether the server is being restored from a backup, or has been, and must run without paxoskv. */
@@ -31,6 +32,7 @@ extern void postmaster_note_running(void);
 /* Recovery has reached the end of the WAL, so its earlier failures no longer count. */
 extern void postmaster_note_replayed(void);
 extern Hold postmaster_hold(void);
+extern const char *postmaster_explain_hold(void);
 /* Whether replay needs higher settings than this server has.  A restart raises them. */
 extern bool postmaster_lacks_resources(void);
 /* Whether this standby needs a restart to replay, or to accept connections. */

@@ -469,37 +469,54 @@ static char *map_tablespace(char *row)
 	return option->data;
 }
 
-static List *add_part(List *parts, ClonePart part)
+static ClonePart *make_part(const char *path, const char *own_files, uint64 bytes)
 {
-	return lappend(parts, memcpy(palloc(sizeof(part)), &part, sizeof(part)));
+	ClonePart *part = palloc(sizeof(ClonePart));
+
+	*part = (ClonePart){path, own_files, bytes};
+	return part;
+}
+
+/* Returns the size of the relations under that directory of the primary.  Like a base backup, it skips temporary and unlogged ones. */
+static bool measure_source(const struct control *control, const char *directory, uint64 *bytes)
+{
+	static const char query[] =
+		"SELECT coalesce(sum((pg_stat_file(path, true)).size), 0) FROM ("
+		"SELECT concat_ws('/', top, db, name) AS path, "
+		"bool_or(name ~ '_init$') OVER (PARTITION BY db, substring(name FROM '^[0-9]+')) AS is_unlogged "
+		"FROM CAST('%s' AS text) AS top, pg_ls_dir(top, true, false) AS db, "
+		"pg_ls_dir(top || '/' || substring(db FROM '^[0-9]+$'), true, false) AS name "
+		"WHERE name ~ '^[0-9]') AS files WHERE NOT is_unlogged";
+	List *values;
+
+	if (!tunnel_query(control, psprintf(query, directory), &values))
+		return false;
+	*bytes = strtou64(linitial(values), NULL, 10);
+	return true;
 }
 
 /* U40: each attempt costs the primary a checkpoint, and would fill this node's disk.  This also returns false if the primary does not answer. */
 static bool has_room_for_clone(const struct control *control, List *tablespaces)
 {
-	List *parts = add_part(NIL, (ClonePart){XLOGDIR, XLOGDIR, 2 * (uint64) wal_segment_size});
-	uint64 other_bytes = 0;
-	List *sizes;
+	List *parts;
+	uint64 bytes;
 	ListCell *cell;
 
-	if (!tunnel_query(control, "SELECT concat(oid, ' ', pg_tablespace_size(oid)) FROM pg_tablespace", &sizes))
+	if (!measure_source(control, "base", &bytes))
 		return false;
-	foreach (cell, sizes)
+	parts = list_make2(make_part("base", "base", bytes),
+					   make_part(XLOGDIR, XLOGDIR, 2 * (uint64) wal_segment_size));
+	foreach (cell, tablespaces)
 	{
-		uint64 bytes = strtou64(strchr(lfirst(cell), ' ') + 1, NULL, 10);
-		const char *location = NULL;
-		ListCell *row;
+		const char *location = locate(lfirst(cell));
 
-		foreach (row, tablespaces)
-			if (atooid(lfirst(row)) == atooid(lfirst(cell)))
-				location = locate(lfirst(row));
-		if (location == NULL)
-			other_bytes += bytes;
-		else
-			parts = add_part(parts,
-							 (ClonePart){location, file_join(location, TABLESPACE_VERSION_DIRECTORY), bytes});
+		if (!measure_source(
+				control, psprintf(TABLESPACES "/%u/%s", atooid(lfirst(cell)), TABLESPACE_VERSION_DIRECTORY),
+				&bytes))
+			return false;
+		parts = lappend(parts, make_part(location, file_join(location, TABLESPACE_VERSION_DIRECTORY), bytes));
 	}
-	return disk_has_room_for_clone(add_part(parts, (ClonePart){"base", "base", other_bytes}));
+	return disk_has_room_for_clone(parts);
 }
 
 /* pg_control goes first, because it marks a clone as complete. */

@@ -14,6 +14,7 @@
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
+#include "executor/instrument.h"
 #include "miscadmin.h"
 #include "replication/walsender.h"
 #include "storage/procarray.h"
@@ -44,7 +45,9 @@
 #define SAMPLE_BYTES_MIN (128 * 1024)
 /* Delaying commits cannot help a replay that has stood still for this long. */
 #define STALL_MS 2000
+/* At the limit, a transaction with that much WAL is delayed by the maximum. */
 #define COMMIT_DELAY_MAX_MS 1000
+#define FULL_DELAY_BYTES UINT64CONST(65536)
 
 /* ---------------------------------------------------------------- the startup process */
 
@@ -82,13 +85,19 @@ static bool is_conflict(uint32 event)
 		   is_of_class(event, PG_WAIT_BUFFERPIN);
 }
 
-/* Any wait may be for a client, unless it is known to be for a disk, for WAL, for the checkpointer or for the operator. */
+/* Any wait may be for a client, unless it is known to be for a disk or for another process's I/O, for WAL, for the checkpointer or for the operator. */
 static bool may_wait_for_client(uint32 event)
 {
 	return event != 0 && !is_of_class(event, PG_WAIT_IO) && !is_of_class(event, PG_WAIT_ACTIVITY) &&
 		   !is_of_class(event, PG_WAIT_TIMEOUT) && !is_of_class(event, PG_WAIT_EXTENSION) &&
+		   !is_of_class(event, PG_WAIT_LWLOCK) && event != WAIT_EVENT_BUFFER_IO &&
 		   event != WAIT_EVENT_CHECKPOINT_START && event != WAIT_EVENT_CHECKPOINT_DONE &&
 		   event != WAIT_EVENT_RECOVERY_PAUSE;
+}
+
+bool replay_is_held(void)
+{
+	return is_conflict(wait_event()) || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
 }
 
 bool replay_awaits_stream(void)
@@ -116,7 +125,8 @@ static void terminate_clients(void)
 {
 	for (int i = 0; i < MaxBackends; i++)
 	{
-		pid_t pid = GetPGProcByNumber(i)->pid;
+		/* Before PostgreSQL 17, a free PGPROC keeps its last process ID, but not the owner of its latch. */
+		pid_t pid = GetPGProcByNumber(i)->procLatch.owner_pid;
 
 		if (pid != 0 && (i < MaxConnections || i >= MaxBackends - max_wal_senders) &&
 			pg_atomic_read_u32(&primary_board->backends[i].follows_term) == 0)
@@ -124,7 +134,7 @@ static void terminate_clients(void)
 	}
 }
 
-bool replay_clear_way(void)
+bool replay_clear_way(bool is_awaited)
 {
 	static XLogRecPtr blocked_lsn = InvalidXLogRecPtr;
 	static uint64 since_ms = 0;
@@ -145,7 +155,7 @@ bool replay_clear_way(void)
 	seen_ms = now_ms;
 	if (is_conflict(event))
 		cancel_readers(now_ms > since_ms + CANCEL_GRACE_MS);
-	if (now_ms > since_ms + CLIENT_GRACE_MS)
+	if (is_awaited && now_ms > since_ms + CLIENT_GRACE_MS)
 		terminate_clients();
 	return now_ms <= since_ms + RESTART_GRACE_MS;
 }
@@ -176,9 +186,7 @@ static double read_cpu_ms(void)
 /* A node that has nothing more to replay may still have noted a later position, as one does that has lost WAL. */
 static Sample take_sample(void)
 {
-	Sample sample = {.ms = clock_ms(),
-					 .cpu_ms = read_cpu_ms(),
-					 .is_held = is_conflict(wait_event()) || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED};
+	Sample sample = {.ms = clock_ms(), .cpu_ms = read_cpu_ms(), .is_held = replay_is_held()};
 	struct wal_position acknowledged = node_file->acknowledged;
 	TimeLineID timeline;
 	bool is_parked;
@@ -232,7 +240,7 @@ static void measure_backlog(const struct control *control)
 	pg_atomic_write_u64(&board->stall_ms, now.ms >= moved_ms + STALL_MS ? now.ms - moved_ms : 0);
 	if (now.is_held && own >= 0 && (control->next_voters.places >> own & 1) != 0 &&
 		paxoskv_max_replay_backlog > 0 && backlog_ms >= (uint64) paxoskv_max_replay_backlog / 2)
-		(void) replay_clear_way();
+		(void) replay_clear_way(false);
 }
 
 /* ---------------------------------------------------------------- the voters' backlogs */
@@ -249,10 +257,13 @@ static int compare_backlogs(const void *a, const void *b)
 		   (((const Backlog *) a)->ms < ((const Backlog *) b)->ms);
 }
 
-/* A node that is catching up has its backlog from an absence, and slowing the primary for that would turn a restart into an outage. */
+/*
+ * A node that is catching up has its backlog from an absence, and slowing the primary for that would turn a restart into an outage.  Nor would
+ * it help a node whose replay has stalled, or is still being held because the limit is higher there.
+ */
 static bool keeps_pace(const NodeState *node)
 {
-	return (node->vitals & (VITAL_STREAMS | VITAL_CATCHES_UP)) == VITAL_STREAMS &&
+	return (node->vitals & (VITAL_STREAMS | VITAL_CATCHES_UP | VITAL_REPLAY_BLOCKED)) == VITAL_STREAMS &&
 		   node->details.stall_ms == 0;
 }
 
@@ -318,12 +329,19 @@ void replay_watch(void)
 	}
 }
 
-/* The transaction can still be canceled. */
+/*
+ * The delay is in proportion to the session's WAL since its last commit.  A small transaction adds little to the backlog, and would keep
+ * others waiting for its row locks.  It can still be canceled meanwhile.
+ */
 void replay_pace_commit(void)
 {
-	uint32 delay_ms = pg_atomic_read_u32(&physical_board->commit_delay_ms);
+	static uint64 paced_bytes = 0;
+	uint64 bytes = Min(pgWalUsage.wal_bytes - paced_bytes, FULL_DELAY_BYTES);
+	uint64 delay_ms = pg_atomic_read_u32(&physical_board->commit_delay_ms) * bytes / FULL_DELAY_BYTES;
 
-	for (uint64 until_ms = delay_ms != 0 ? clock_ms() + delay_ms : 0;
-		 until_ms != 0 && request_time_left(until_ms) > 0;)
+	paced_bytes = pgWalUsage.wal_bytes;
+	if (delay_ms == 0)
+		return;
+	for (uint64 until_ms = clock_ms() + delay_ms; request_time_left(until_ms) > 0;)
 		term_sleep(request_time_left(until_ms));
 }

@@ -10,10 +10,12 @@
 extern void replay_install(void);
 
 /*
- * U4: ends a pause of replay, and whatever session it is waiting for, regardless of max_standby_streaming_delay.  Call this repeatedly.  It
- * returns false if replay has remained blocked for so long that only a restart can help.
+ * U4: ends a pause of replay, or cancels all readers if it is waiting for one, regardless of max_standby_streaming_delay.  If an election
+ * awaits this node, it goes on to terminate all clients.  Call this repeatedly.  It returns false if only a restart can still help.
  */
-extern bool replay_clear_way(void);
+extern bool replay_clear_way(bool is_awaited);
+/* Whether replay is paused, or waiting for a reader. */
+extern bool replay_is_held(void);
 /* Whether replay is waiting for more WAL from the receiver. */
 extern bool replay_awaits_stream(void);
 

@@ -130,7 +130,6 @@ static void begin_write(void)
 {
 	if (RecoveryInProgress() || XactReadOnly)
 		return;
-	disk_check_write();
 	(void) term_begin_write("write");
 	/* SET outranks the server's override.  Without the counts, commit.c cannot tell whether the rows have gone to an unlogged table. */
 	if (!pgstat_track_counts)
@@ -208,7 +207,10 @@ void physical_executor_start(QueryDesc *query, int flags, RunStatement next, voi
 	{
 		pass_gate(plan);
 		if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && (plan->resultRelations != NIL || plan->rowMarks != NIL))
+		{
+			disk_check_write();
 			begin_write();
+		}
 		foreach (cell, (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 ? plan->resultRelations : NIL)
 			session_mark_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
 	}
@@ -220,6 +222,14 @@ static bool changes_data(Node *statement)
 {
 	return !IsA(statement, AlterSystemStmt) && !IsA(statement, ExecuteStmt) && !IsA(statement, PrepareStmt) &&
 		   GetCommandLogLevel(statement) <= LOGSTMT_MOD;
+}
+
+/* U38: DROP and TRUNCATE free more space than their WAL takes. */
+static bool takes_space(Node *statement)
+{
+	return IsA(statement, VacuumStmt) || IsA(statement, ReindexStmt) ||
+		   (changes_data(statement) && !IsA(statement, DropStmt) && !IsA(statement, DropdbStmt) &&
+			!IsA(statement, TruncateStmt));
 }
 
 void physical_run_utility(Utility *utility, RunStatement next, void *argument)
@@ -238,6 +248,8 @@ void physical_run_utility(Utility *utility, RunStatement next, void *argument)
 		physical_finish_prepared(next, argument);
 		return;
 	}
+	if (is_subject_to_gate() && takes_space(statement))
+		disk_check_write();
 	if (is_subject_to_gate() && (copy != NULL || changes_data(statement)))
 	{
 		pass_gate(NULL);

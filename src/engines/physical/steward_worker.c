@@ -264,7 +264,7 @@ pg_noreturn static void restart(int signal_number, const char *reason)
 
 static void clear_way(void)
 {
-	if (!replay_clear_way())
+	if (!replay_clear_way(true))
 		restart(SIGQUIT, "because a process that cannot be terminated is blocking its replay");
 }
 
@@ -500,8 +500,7 @@ static const char *find_obstacle(const StewardWorker *worker)
 	const struct wal_stock *stock = &worker->steward.stock;
 
 	if (postmaster_hold() != HOLD_NONE && control->primary_id == 0)
-		return "This node's recovery keeps failing, so it cannot vote until it has cloned a primary. See its "
-			   "server log.";
+		return postmaster_explain_hold();
 	if (control->system_id == 0 && worker->facts.has_quorum &&
 		worker->facts.now_ms > worker->steward.entered_ms + worker->facts.timeout_ms)
 		return "The cluster waits until all voters but one have the file \"" REPLACE_SIGNAL_FILE
@@ -579,9 +578,8 @@ static void help_past_fork(StewardWorker *worker)
 
 static void end_hold_in_time(const StewardWorker *worker)
 {
-	if (postmaster_hold() == HOLD_FOR_SPACE)
-		physical_set_trouble(
-			"This node cannot recover, because its disk is full. Free some space, or enlarge it.");
+	if (postmaster_hold() == HOLD_FOR_SPACE || postmaster_hold() == HOLD_FOR_OPERATOR)
+		physical_set_trouble(postmaster_explain_hold());
 	if (postmaster_hold() != HOLD_NONE && worker->steward.state != STEWARD_CLONING &&
 		(boot_clock_ms() > worker->started_ms + HOLD_MS ||
 		 (postmaster_hold() == HOLD_FOR_SPACE && !disk_is_full(2))))
@@ -630,13 +628,13 @@ static long take_turn(void *state, bool has_new_settings)
 		workers_remind_postmaster();
 		worker->reminded_ms = boot_clock_ms();
 	}
-	end_hold_in_time(worker);
 	if (control->term == 0)
 		return TURN_MS;
 	adopt_node_file(control);
 	if (take_step(worker, control, may_submit))
 		return 0;
 	explain_wait(worker);
+	end_hold_in_time(worker);
 	is_settling = boot_clock_ms() < Max(steward->entered_ms, steward->term_ms) + worker->facts.timeout_ms;
 	if (steward->state == STEWARD_FOLLOWING && worker->facts.position.timeline != steward->term)
 		help_past_fork(worker);

@@ -6,8 +6,6 @@
  */
 #include "postgres.h"
 
-#include <sys/statvfs.h>
-
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
@@ -21,6 +19,7 @@
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
+#include "engines/physical/data_files.h"
 #include "engines/physical/decoding.h"
 #include "engines/physical/disk_space.h"
 #include "engines/physical/member_guard.h"
@@ -78,11 +77,14 @@ static uint64 slot_limit(void)
 
 static uint64 retention_limit(uint64 retained)
 {
-	struct statvfs disk;
+	return Min(slot_limit(), disk_room(XLOGDIR) / DISK_SHARE_DIVISOR + retained / DISK_SHARE_DIVISOR);
+}
 
-	if (statvfs(XLOGDIR, &disk) != 0)
-		return slot_limit();
-	return Min(slot_limit(), ((uint64) disk.f_bavail * disk.f_frsize + retained) / DISK_SHARE_DIVISOR);
+/* U1: until then, it does not know what the members and the archive need. */
+static bool is_current(const struct control *control)
+{
+	return control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id),
+								 physical_board->life);
 }
 
 /*
@@ -109,11 +111,8 @@ static void advance_slot(WalKeeper *keeper, XLogRecPtr own_redo)
 	XLogRecPtr kept = MyReplicationSlot->data.restart_lsn;
 	XLogRecPtr wanted = Max(kept, Min(control_keep_lsn(control), own_redo));
 	uint64 limit = retention_limit(end > kept ? end - kept : 0);
-	/* Until this node has the current control state, it does not know what the archive needs. */
-	XLogRecPtr given_up =
-		control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id), physical_board->life)
-			? Min(end - Min(end, limit), archive_floor(control, kept, end))
-			: end - Min(end, slot_limit());
+	XLogRecPtr given_up = is_current(control) ? Min(end - Min(end, limit), archive_floor(control, kept, end))
+											  : end - Min(end, slot_limit());
 
 	pg_atomic_write_u64(&paxos_shared->state.vitals.wal_limit, limit);
 	if (given_up > wanted)
@@ -154,6 +153,20 @@ static void retain_wal(WalKeeper *keeper)
 	decoding_hold_catalogs();
 }
 
+/* U39: the startup process has loaded neither the slots nor a backup label, so this is safe only if there are none but our own. */
+static void free_wal_for_recovery(void)
+{
+	const struct control *control = physical_read_control();
+	List *slots = file_names_in("pg_replslot");
+	TimeLineID timeline;
+	XLogRecPtr redo;
+
+	GetOldestRestartPoint(&redo, &timeline);
+	if (is_current(control) && !file_exists(BACKUP_LABEL_FILE) &&
+		(slots == NIL || (list_length(slots) == 1 && strcmp(linitial(slots), SLOT_NAME) == 0)))
+		disk_free_wal(Min(redo, control_keep_lsn(control)));
+}
+
 /* ---------------------------------------------------------------- other chores */
 
 /* Until that checkpoint, pg_control names the previous timeline, and pgBackRest refuses to take a backup.  PostgreSQL would spread it. */
@@ -186,6 +199,8 @@ static long take_turn(void *state, bool has_new_settings)
 		(MyReplicationSlot != NULL || !disk_is_full(1) ||
 		 SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
 		retain_wal(keeper);
+	else if (postmaster_hold() == HOLD_FOR_SPACE)
+		free_wal_for_recovery();
 	archiving_follow();
 	replay_watch();
 	condition_measure();

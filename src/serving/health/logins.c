@@ -56,7 +56,7 @@ static void check_pair(Health *health, const Evidence *evidence, const char *che
 					   const NodeEvidence *to)
 {
 	struct login_result result = between(from, to);
-	HealthProblem problem = {DEGRADED, to->id, check};
+	HealthProblem problem = {DEGRADED, to->id, .check = check};
 
 	if (result.outcome == LOGIN_PENDING)
 	{

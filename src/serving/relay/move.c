@@ -80,6 +80,8 @@ pg_noreturn static void end_session(const Move *move, const char *reason)
 
 	if (code[0] != '\0')
 		sqlstate = MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4]);
+	if (sqlstate == ERRCODE_CRASH_SHUTDOWN)
+		sqlstate = ERRCODE_CONNECTION_FAILURE;
 	if (sqlstate == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN && !move->is_in_doubt)
 		sqlstate = ERRCODE_ADMIN_SHUTDOWN;
 	conversation_finish_message(&talk);
@@ -168,7 +170,7 @@ static void await_end_of_term(Move *move)
 }
 
 /*
- * Whether the primary's postmaster has outlived the backend, which means that one of its processes has crashed.  A server whose processes
+ * Whether the primary's postmaster has outlived the backend, which means that the backend has crashed.  A server whose processes
  * are all being killed gets a moment for that to finish.  One that is too busy to answer may be running out of memory.
  */
 static bool has_backend_crashed(void)
@@ -187,8 +189,8 @@ static bool may_have_caused_crash(const Move *move)
 {
 	return move->cause == FORWARD_CLOSED && talk.request.has_begun && !talk.backend.is_parked &&
 		   talk.transaction_status == 'I' &&
-		   (talk.backend.lost_sqlstate[0] == '\0' || strcmp(talk.backend.lost_sqlstate, "08006") == 0) &&
-		   has_backend_crashed();
+		   (talk.backend.lost_sqlstate[0] == '\0' ? has_backend_crashed()
+												  : strcmp(talk.backend.lost_sqlstate, "57P02") == 0);
 }
 
 /* Returns only if the session can go on, and none of its unanswered requests has had an effect. */

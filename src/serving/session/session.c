@@ -364,8 +364,11 @@ static pg_noinline bool before_reply(char type, const char *body, size_t length)
 		case 'N': /* A server that is crashing says so in a warning, and so does a former primary that restarts. */
 			if (tracking_is_relayed() && strcmp(reply_field(body, PG_DIAG_SOURCE_FUNCTION), "quickdie") == 0)
 			{
-				tracking_send_report(
-					REPORT_LOST, pg_atomic_read_u32(&primary_board->is_retiring) != 0 ? "57P01" : "08006", 5);
+				const char *sqlstate = pg_atomic_read_u32(&primary_board->is_retiring) != 0 ? "57P01"
+									   : GetQuitSignalReason() == PMQUIT_FOR_CRASH          ? "57P02"
+																							: "08006";
+
+				tracking_send_report(REPORT_LOST, sqlstate, strlen(sqlstate));
 				return false;
 			}
 			break;

@@ -37,7 +37,7 @@ subtest 'a voter whose replay is slow' => sub {
 	my $writer = $cluster->client(1);
 	my $delayed = "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'INSERT%' AND state = 'active' AND wait_event_type = 'Extension'";
 	my $is_delayed = sub {
-		$writer->send('INSERT INTO t VALUES (0)');
+		$writer->send('INSERT INTO t SELECT generate_series(1, 2000)');
 		my $result = grep { $cluster->query(1, "SELECT pg_sleep(0.05); $delayed") =~ /1/ } 1 .. 4;
 		$writer->await($cluster->patience);
 		return $result;

@@ -75,6 +75,8 @@ subtest 'an outage of the archive' => sub {
 subtest 'a clone that does not fit beside the old data' => sub {
 	my $primary = $cluster->change("CREATE TABLE big WITH (fillfactor = 10) AS SELECT repeat('x', 700) FROM generate_series(1, 12000); CHECKPOINT");
 	my ($cramped, $other) = $cluster->standbys;
+	# A clone does not copy this.
+	$cluster->change("CREATE UNLOGGED TABLE scratch WITH (fillfactor = 10) AS SELECT repeat('x', 700) FROM generate_series(1, 10000)");
 	$cluster->query($cramped, 'CHECKPOINT');
 	$cluster->rejoins($cramped);
 	$cluster->query($other, 'SELECT pg_wal_replay_pause()');

@@ -9,14 +9,16 @@ use PaxosKV::Physical;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Physical->new(nodes => 3, grows => 1, conf => "paxoskv.primary_timeout = '3s'\nmax_slot_wal_keep_size = '32MB'\nmax_wal_size = '32MB'\n");
+my $cluster = PaxosKV::Physical->new(nodes => 3, grows => 1, conf => "paxoskv.primary_timeout = '3s'\nmax_wal_size = '32MB'\n");
 
 sub restarts { my ($id, $offset) = @_; return scalar(() = slurp_file($cluster->node($id)->logfile, $offset) =~ /paxoskv is restarting/g); }
 
 subtest 'a node that has missed a change of the primary, and whose WAL is gone' => sub {
 	$cluster->stop(3);
 	$cluster->transfer(2);
+	$cluster->query(2, "ALTER SYSTEM SET max_slot_wal_keep_size = '64MB'; SELECT pg_reload_conf()");
 	$cluster->change('INSERT INTO t VALUES (1); SELECT pg_switch_wal(); CHECKPOINT') for 1 .. 6;
+	$cluster->query(2, 'ALTER SYSTEM RESET max_slot_wal_keep_size; SELECT pg_reload_conf()');
 	my $offset = -s $cluster->node(3)->logfile;
 	$cluster->node(3)->launch;
 	$cluster->wait_for('a clone', sub { restarts(3, $offset) > 1 || slurp_file($cluster->node(3)->logfile, $offset) =~ /with a clone/ });
@@ -25,27 +27,34 @@ subtest 'a node that has missed a change of the primary, and whose WAL is gone' 
 };
 
 subtest 'a node whose recovery always fails' => sub {
-	my $data = $cluster->node(3)->data_dir;
-	$cluster->change('CHECKPOINT');
+	my $primary = $cluster->settle;
+	my $file = $cluster->node(3)->data_dir . '/' . $cluster->query($primary, "SELECT pg_relation_filepath('t')");
 	$cluster->stop(3);
 	$cluster->rejoins(3);
-	my ($segment) = `pg_controldata $data` =~ /REDO WAL file: +(\w+)/;
-	system_or_bail('dd', 'if=/dev/zero', "of=$data/pg_wal/$segment", qw(bs=1M count=16 conv=notrunc status=none));
-	$cluster->expect(3, 'crash', like => qr/could not locate a valid checkpoint|was terminated by signal 6/);
+	chmod 0, $file;
+	$cluster->query($primary, 'INSERT INTO t VALUES (2)');
 	$cluster->node(3)->launch;
-	$cluster->wait_for_log(3, qr/has replaced the data directory/);
+	$cluster->wait_for_log(3, qr/is suspending recovery.*has replaced the data directory/s);
 	is($cluster->rejoins(3), 'clone', 'clones the primary, without discarding its data first');
-	$cluster->is_everywhere('SELECT count(*) FROM t', 6, '... and rejoins');
+	$cluster->is_everywhere('SELECT count(*) FROM t', 7, '... and rejoins');
+
+	my $directory = $file =~ s{/\d+$}{}r;
+	chmod 0500, $directory;
+	$cluster->query($primary, 'CREATE TABLE unwritable ()');
+	comes_to_report($cluster, $primary, 'degraded 3 standby .*keeps failing, although it has been cloned', 'if it fails again, health asks for help');
+	chmod 0700, $directory;
+	$cluster->is_everywhere('SELECT count(*) FROM unwritable', 0, '... and the node resumes once it has got that');
+	is($cluster->rejoins(3), '', '... without another clone');
 };
 
 subtest 'a query whose backend is killed' => sub {
 	my $primary = $cluster->primary;
 	my ($standby) = $cluster->standbys;
-	my ($fatal, $idle) = map { $cluster->wire($standby) } 1, 2;
-	post($fatal, "SELECT stall($primary)");
-	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 1);
-	$cluster->signal($primary, 'KILL', $cluster->query($primary, "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'"));
-	like(outcome($fatal), qr/^ended 08006: .*has crashed while this request was running/, 'is not repeated');
+	my ($fatal, $other, $idle) = map { $cluster->wire($standby) } 1 .. 3;
+	post($_, "SELECT stall($primary)") for $fatal, $other;
+	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 2);
+	$cluster->signal($primary, 'KILL', $cluster->query($primary, "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' LIMIT 1"));
+	like(outcome($_), qr/^ended 08006: .*has crashed while this request was running/, 'is not repeated, nor is any other') for $fatal, $other;
 	is(ask($idle, 'SELECT 1'), 1, '... but an idle session moves');
 	$cluster->settle;
 };
