@@ -9,6 +9,7 @@ use PaxosKV::Moving qw(ask);
 use PaxosKV::Physical;
 use PostgreSQL::Test::Utils;
 use Test::More;
+use Time::HiRes qw(sleep);
 
 my $cluster = PaxosKV::Physical->new(
 	nodes => 3,
@@ -45,7 +46,7 @@ subtest 'a voter whose replay is slow' => sub {
 	# Replay gets just enough time to advance, so that it does not count as stalled.
 	$cluster->freeze(3, $replay);
 	$cluster->query(1, $load) for 1 .. 3;
-	ok($cluster->wait_for('a delay', sub { kill 'CONT', $replay; select undef, undef, undef, 0.001; kill 'STOP', $replay; $is_delayed->() }), 'delays commits');
+	ok($cluster->wait_for('a delay', sub { kill 'CONT', $replay; sleep 0.001; kill 'STOP', $replay; $is_delayed->() }), 'delays commits');
 	comes_to_report($cluster, 2, 'degraded 3 failover A failover would take at least \d+ s.* node 3, which has not advanced', 'once it has stalled, health says so');
 	ok($cluster->wait_for('the end of the delays', sub { !$is_delayed->() }), '... and commits are no longer delayed in vain');
 	limit_backlog('10s');
