@@ -10,6 +10,7 @@
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/pmsignal.h"
+#include "storage/procsignal.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/pgstat_internal.h"
@@ -266,6 +267,9 @@ static bool ask_successor(struct control *control, uint32 node_id)
 static bool look_again(struct control **control, uint64 deadline)
 {
 	term_sleep(POLL_MS);
+	/* The caller may be holding off interrupts, and a DROP DATABASE or its replay would then hold up the transfer until it times out. */
+	if (ProcSignalBarrierPending)
+		ProcessProcSignalBarrier();
 	pfree(*control);
 	*control = physical_read_control();
 	return request_time_left(deadline) > 0;

@@ -75,6 +75,20 @@ subtest 'a client that blocks replay outside any transaction' => sub {
 	$cluster->settle;
 };
 
+subtest "the caller of a transfer" => sub {
+	my $primary = $cluster->change('CREATE DATABASE brief');
+	my ($standby) = $cluster->standbys;
+	my ($caller, $writer) = map { $cluster->client($_) } $standby, $primary;
+	$writer->ask('BEGIN; INSERT INTO t VALUES (1)');
+	$caller->send("SELECT paxos_transfer_primary($standby)");
+	$cluster->wait_for_sessions($standby, "query LIKE 'SELECT paxos_transfer%' AND wait_event IS NOT NULL AND state = 'active'", 1);
+	$cluster->query($primary, 'DROP DATABASE brief');
+	$cluster->comes_to_show($standby, "SELECT count(*) FROM pg_database WHERE datname = 'brief'", 0, 'does not block the replay of DROP DATABASE');
+	$writer->ask('COMMIT');
+	is($caller->await($cluster->patience)->{state}, '00000', '... so the transfer succeeds');
+	$cluster->settle;
+};
+
 subtest 'a client that cannot be ended' => sub {
 	my $primary = $cluster->primary;
 	my ($standby) = $cluster->standbys;
