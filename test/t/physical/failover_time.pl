@@ -53,6 +53,8 @@ subtest 'a voter whose replay is slow' => sub {
 
 	$cluster->kill(1);
 	comes_to_report($cluster, 2, 'unavailable primary .*waits for replay on node 3', 'health names the node that an election awaits');
+	# A vote counts as late after a timeout.
+	sleep 4.5;
 	$cluster->resume(3);
 	is($cluster->primary, 2, '... which then lets the faster node win');
 	$cluster->start(1);
