@@ -6,7 +6,7 @@
 #include "serving/health/logins.h"
 #include "store/shared/logins.h"
 
-#define foreach_member(node, evidence)                                                                         \
+#define foreach_member(node, evidence)                                                                       \
 	for (const NodeEvidence *node = (evidence)->nodes; node < (evidence)->nodes + (evidence)->n_nodes; node++)
 
 static struct login_result between(const NodeEvidence *from, const NodeEvidence *to)
@@ -17,17 +17,15 @@ static struct login_result between(const NodeEvidence *from, const NodeEvidence 
 
 bool health_awaits_logins(const Evidence *evidence)
 {
-	foreach_member (from, evidence)
-		foreach_member (to, evidence)
-			if (between(from, to).outcome == LOGIN_PENDING)
-				return true;
+	foreach_member(from, evidence)
+		foreach_member(to, evidence) if (between(from, to).outcome == LOGIN_PENDING) return true;
 	return false;
 }
 
 /* A primary that only rejects the other nodes still serves the clients that connect to it directly. */
 static bool answers_nobody(const Evidence *evidence, const NodeEvidence *to)
 {
-	foreach_member (from, evidence)
+	foreach_member(from, evidence)
 	{
 		struct login_result result = between(from, to);
 
@@ -80,7 +78,5 @@ static void check_pair(Health *health, const Evidence *evidence, const char *che
 
 void health_check_logins(Health *health, const Evidence *evidence, const char *check)
 {
-	foreach_member (to, evidence)
-		foreach_member (from, evidence)
-			check_pair(health, evidence, check, from, to);
+	foreach_member(to, evidence) foreach_member(from, evidence) check_pair(health, evidence, check, from, to);
 }
