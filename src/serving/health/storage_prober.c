@@ -149,7 +149,7 @@ static Oid find_relation(const Place *place)
 	call->args[0] = (NullableDatum){.value = ObjectIdGetDatum(place->tablespace)};
 	call->args[1] = (NullableDatum){.value = ObjectIdGetDatum(place->file)};
 	id = DatumGetObjectId(pg_filenode_relation(call));
-	/* A standby has no contents for an unlogged relation, and its promotion creates them anew. */
+	/* A standby has no contents for an unlogged relation, and its promotion recreates them. */
 	if (OidIsValid(id) && RecoveryInProgress() && get_rel_persistence(id) != RELPERSISTENCE_PERMANENT)
 		return InvalidOid;
 	return id;
