@@ -5,11 +5,13 @@
  */
 #include "postgres.h"
 
-#include "utils/builtins.h"
+#include "datatype/timestamp.h"
 
+#include "serving/health/checker.h"
 #include "serving/health/evidence.h"
 #include "serving/health/health.h"
 #include "serving/health/logins.h"
+#include "serving/health/physical_checks.h"
 #include "serving/term/majors.h"
 #include "serving/term/replicator.h"
 #include "serving/term/succession.h"
@@ -17,7 +19,6 @@
 #include "store/shared/settings.h"
 
 #define REPLAY_BLOCKED_MS 1000
-#define REPLAY_LAG_MS 5000
 #define CERTIFICATE_WARNING_DAYS 30
 #define ROLLING_RESTART_S SECS_PER_HOUR
 #define CANNOT_VOTE (VITAL_LOG_FULL | VITAL_LOG_HANGS)
@@ -25,21 +26,10 @@
 	(VITAL_REFUSES_CALLS | VITAL_LOG_FULL | VITAL_LOG_HANGS | VITAL_STOPPING | VITAL_CONNECTIONS_FULL)
 
 #define SEE_STATUS "See paxos_status() and the server log on that node."
-#define REPLACE_NODE                                                                                         \
-	"If it is lost, run \"paxosctl join --force\" on an empty server, or call paxos_replace_node()."
-#define REPLACE_DATA "create the file paxoskv_replace.signal in its data directory."
 #define REPAIR_STANDBY                                                                                       \
 	"See its server log, and repair the disk. If a standby's data is damaged, " REPLACE_DATA
 #define FREE_SPACE "Free some space on that file system, or enlarge it."
 #define FREE_CONNECTIONS "Close idle sessions, use a pooler, or increase max_connections."
-
-typedef struct Checker
-{
-	const Evidence *evidence;
-	const char *check;
-	const NodeEvidence *node; /* NULL in a check of the whole cluster */
-	Health health;
-} Checker;
 
 void health_add(Health *health, HealthProblem problem)
 {
@@ -48,21 +38,6 @@ void health_add(Health *health, HealthProblem problem)
 	Assert(problem.verdict != HEALTHY);
 	*copy = problem;
 	health->problems = lappend(health->problems, copy);
-}
-
-static void report(Checker *checker, HealthVerdict verdict, const char *problem, const char *remedy)
-{
-	health_add(&checker->health, (HealthProblem){verdict, checker->node != NULL ? checker->node->id : 0,
-												 checker->check, problem, remedy});
-}
-
-/* Returns NULL unless the node answers. */
-static const NodeEvidence *find_node(const Evidence *evidence, uint32 id)
-{
-	for (int i = 0; i < evidence->n_nodes; i++)
-		if (evidence->nodes[i].id == id && evidence->nodes[i].answers)
-			return &evidence->nodes[i];
-	return NULL;
 }
 
 /* ---------------------------------------------------------------- every cluster */
@@ -105,12 +80,6 @@ static void check_service(Checker *checker)
 static bool streams(const NodeEvidence *node)
 {
 	return node->wal.state == MEMBER_STREAMING || node->wal.state == MEMBER_CATCHING_UP;
-}
-
-/* In physical mode nobody streams during a failover, which is no fault of the standbys. */
-static bool is_failing_over(const Evidence *evidence)
-{
-	return paxoskv_physical && find_node(evidence, evidence->view.primary_id) == NULL;
 }
 
 /* In physical mode, a commit needs the WAL of its voters. */
@@ -363,13 +332,6 @@ static const char *why_primary_fails(const Evidence *evidence)
 	return paxoskv_physical ? NULL : succession_obstacle(primary->id);
 }
 
-static const char *describe_backlog(struct state_details details)
-{
-	return details.stall_ms > 0
-			   ? psprintf("which has not advanced for %u s", (unsigned int) (details.stall_ms / 1000))
-			   : psprintf("which needs about %.1f s", (double) details.backlog_ms / 1000);
-}
-
 static void check_primary(Checker *checker)
 {
 	uint32 id = checker->evidence->view.primary_id;
@@ -382,7 +344,7 @@ static void check_primary(Checker *checker)
 	if (id == 0 && replay_ms > 0)
 		report(checker, UNAVAILABLE,
 			   psprintf("The cluster has no primary. The election waits for replay on node %u, %s.", awaited,
-						describe_backlog(evidence_recall(awaited).details)),
+						health_describe_backlog(awaited)),
 			   "Wait for it. If its replay does not advance, see its server log, and check its disk.");
 	else if (id == 0)
 		report(checker, UNAVAILABLE, "The cluster has no primary.", remedy);
@@ -604,140 +566,6 @@ static void check_copies(Checker *checker)
 			checker, DEGRADED, "The primary's replicated tables differ from those of the majority.",
 			"Dump both copies, and compare them. If the primary's is wrong, call paxos_resync() there first. "
 			"Then call it on each secondary whose replay has stopped, and run paxos_verify().");
-}
-
-/* ---------------------------------------------------------------- physical mode */
-
-static const struct
-{
-	const char *problem; /* follows "Node N" */
-	const char *remedy;
-} standby_checks[] = {
-	[MEMBER_CATCHING_UP] = {"is catching up with the primary", "Wait for it; see paxoskv.stat_physical."},
-	[MEMBER_WAITING] =
-		{"does not stream from the primary",
-		 "If this persists, see its server log, and check that it can log in at the primary's SQL port."},
-	[MEMBER_CLONING] = {"is cloning the primary",
-						"Wait for it; paxoskv.stat_physical on the primary shows the progress."},
-	[MEMBER_REWINDING] = {"has WAL that the primary lacks, and has to be rewound",
-						  "It does that automatically. If this persists, see its server log."},
-	[MEMBER_FOREIGN_DATA] = {"has data that is not the cluster's",
-							 "To have that data replaced, " REPLACE_DATA},
-	[MEMBER_LOST_WAL] = {"has lost WAL, and cannot vote until it has cloned a primary",
-						 "Check its disk. If there is no primary, start the other nodes."}};
-
-static void check_standby(Checker *checker)
-{
-	const NodeEvidence *node = checker->node;
-	MemberState state = node->wal.state == MEMBER_DOWN ? MEMBER_WAITING : node->wal.state;
-	const char *error = state != MEMBER_CLONING && state != MEMBER_REWINDING && state != MEMBER_FOREIGN_DATA
-							? node->details.replay_error
-							: "";
-
-	if (node->id == checker->evidence->view.primary_id || state == MEMBER_PRIMARY ||
-		(state == MEMBER_WAITING && is_failing_over(checker->evidence)))
-		return;
-	if (state != MEMBER_STREAMING)
-		report(checker, DEGRADED,
-			   psprintf("Node %u %s.%s%s", node->id, standby_checks[state].problem,
-						error[0] != '\0' ? " It reports: " : "", error),
-			   standby_checks[state].remedy);
-	else if (node->details.replay_lag_ms >= REPLAY_LAG_MS)
-		report(checker, DEGRADED,
-			   psprintf("Replay on node %u is %u s behind.%s%s", node->id,
-						(unsigned int) (node->details.replay_lag_ms / 1000),
-						error[0] != '\0' ? " It reports: " : "", error),
-			   "Check its disk, its network and pg_is_wal_replay_paused(), and end long queries on it.");
-}
-
-/* U37 */
-static void check_failover_time(Checker *checker)
-{
-	uint64 replay_ms;
-	uint32 awaited = replicator->find_awaited(&replay_ms);
-
-	if (replay_ms >= REPLAY_LAG_MS && !is_failing_over(checker->evidence))
-		health_add(
-			&checker->health,
-			(HealthProblem){
-				DEGRADED, awaited, checker->check,
-				psprintf("A failover would take at least %u s. It would wait for replay on node %u, %s.",
-						 (unsigned int) ((paxoskv_primary_timeout + replay_ms) / 1000), awaited,
-						 describe_backlog(evidence_recall(awaited).details)),
-				"Check that node's disk and load. To limit the backlog, lower paxoskv.max_replay_backlog."});
-}
-
-static const char *pretty_duration(uint64 seconds)
-{
-	if (seconds < (uint64) 2 * SECS_PER_MINUTE)
-		return psprintf("%u s", (unsigned int) seconds);
-	if (seconds < (uint64) 2 * SECS_PER_HOUR)
-		return psprintf("%u minutes", (unsigned int) (seconds / SECS_PER_MINUTE));
-	return seconds < (uint64) 2 * SECS_PER_DAY
-			   ? psprintf("%u hours", (unsigned int) (seconds / SECS_PER_HOUR))
-			   : psprintf(UINT64_FORMAT " days", seconds / SECS_PER_DAY);
-}
-
-/* U38 */
-static void check_archiving(Checker *checker)
-{
-	const NodeEvidence *node = checker->node;
-	uint64 left_s = node->details.archive_left_s;
-
-	if ((node->vitals & VITAL_REFUSES_WRITES) != 0)
-		report(
-			checker, UNAVAILABLE,
-			psprintf("Node %u refuses writes, because unarchived WAL has nearly filled its disk.", node->id),
-			"Repair archiving, or enlarge the disk; see pg_stat_archiver and the server log on that node. "
-			"Writes then resume automatically.");
-	else if ((node->vitals & VITAL_ARCHIVING_FAILS) != 0)
-		report(checker, DEGRADED,
-			   psprintf("Node %u fails to archive its WAL.%s", node->id,
-						left_s == 0 ? ""
-									: psprintf(" At the current rate, it has to refuse writes in about %s.",
-											   pretty_duration(left_s))),
-			   "See pg_stat_archiver and the server log on that node. Until this is fixed, the archive lacks "
-			   "the latest commits, and pg_wal grows.");
-}
-
-static const char *pretty_size(uint64 bytes)
-{
-	return TextDatumGetCString(DirectFunctionCall1(pg_size_pretty, Int64GetDatum((int64) bytes)));
-}
-
-/* U19: any node may be the primary when the member returns, but the present one is the most likely. */
-static void check_retained_wal(Checker *checker)
-{
-	const NodeEvidence *primary = find_node(checker->evidence, checker->evidence->view.primary_id);
-	const NodeEvidence *node = checker->node;
-	uint64 limit = primary != NULL ? primary->details.wal_limit : 0;
-
-	if (node->answers || limit == 0 || !node->wal.has_position || node->wal.retained_bytes < limit / 4 * 3)
-		return;
-	report(checker, DEGRADED,
-		   psprintf("Node %u needs %s of WAL, and the primary retains at most %s.", node->id,
-					pretty_size(node->wal.retained_bytes), pretty_size(limit)),
-		   node->wal.retained_bytes > limit
-			   ? "Start it, and it will clone the primary if that WAL is gone. " REPLACE_NODE
-			   : "Start it soon, or it will have to clone the primary. To retain more, free some disk space, "
-				 "or raise "
-				 "max_slot_wal_keep_size.");
-}
-
-/* A former primary keeps its slots although their consumers have moved on, and so does one whose standbys have become members. */
-static void check_slots(Checker *checker)
-{
-	const char *slot = checker->node->details.idle_slot;
-
-	if (slot[0] != '\0')
-		report(
-			checker, DEGRADED,
-			psprintf("On node %u, the inactive replication slot \"%s\" retains more WAL than max_wal_size.",
-					 checker->node->id, slot),
-			psprintf(
-				"Unless its consumer will return to that node, run SELECT pg_drop_replication_slot('%s') "
-				"there, as a superuser with the option paxoskv.relay=off.",
-				slot));
 }
 
 static void check_logins(Checker *checker)
