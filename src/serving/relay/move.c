@@ -9,6 +9,7 @@
 #include "commands/dbcommands.h"
 #include "libpq/pqformat.h"
 #include "pgstat.h"
+#include "postmaster/postmaster.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "utils/inval.h"
@@ -178,17 +179,22 @@ static bool has_backend_crashed(void)
 	Link probe = {.term = backend.term, .address = backend.address, .deadline = clock_ms() + CRASH_PROBE_MS};
 	bool is_up;
 
+	/* The primary has the same setting, so its postmaster would have exited after a crash. */
+	if (!restart_after_crash)
+		return true;
 	pg_usleep(CRASH_PAUSE_US);
 	is_up = link_connect(&probe) && (link_request_tls(&probe) || request_time_left(probe.deadline) == 0);
 	link_close(&probe);
 	return is_up;
 }
 
-/* M41: a request that was running during a crash may have caused it, and would then crash the next primary too. */
+/*
+ * M41: a request that was running during a crash may have caused it, and would then crash the next primary too.  That also holds inside a
+ * transaction, because applications retry those after 40001.
+ */
 static bool may_have_caused_crash(const Move *move)
 {
 	return move->cause == FORWARD_CLOSED && talk.request.has_begun && !talk.backend.is_parked &&
-		   talk.transaction_status == 'I' &&
 		   (talk.backend.lost_sqlstate[0] == '\0' ? has_backend_crashed()
 												  : strcmp(talk.backend.lost_sqlstate, "57P02") == 0);
 }

@@ -50,12 +50,29 @@ subtest 'a node whose recovery always fails' => sub {
 subtest 'a query whose backend is killed' => sub {
 	my $primary = $cluster->primary;
 	my ($standby) = $cluster->standbys;
-	my ($fatal, $other, $idle) = map { $cluster->wire($standby) } 1 .. 3;
-	post($_, "SELECT stall($primary)") for $fatal, $other;
-	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 2);
+	my ($fatal, $other, $retrying, $idle) = map { $cluster->wire($standby) } 1 .. 4;
+	ask($retrying, 'BEGIN');
+	post($_, "SELECT stall($primary)") for $fatal, $other, $retrying;
+	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 3);
 	$cluster->signal($primary, 'KILL', $cluster->query($primary, "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' LIMIT 1"));
 	like(outcome($_), qr/^ended 08006: .*has crashed while this request was running/, 'is not repeated, nor is any other') for $fatal, $other;
+	like(outcome($retrying), qr/^ended 08006/, '... and a transaction does not get the error that asks for a retry');
 	is(ask($idle, 'SELECT 1'), 1, '... but an idle session moves');
+	$cluster->settle;
+};
+
+subtest 'a server that stops after a crash' => sub {
+	$cluster->configure($_, 'restart_after_crash = off') for $cluster->ids;
+	my $primary = $cluster->primary;
+	my $fatal = $cluster->wire(($cluster->standbys)[0]);
+	post($fatal, "SELECT stall($primary)");
+	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 1);
+	$cluster->signal($primary, 'KILL', $cluster->query($primary, "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'"));
+	like(outcome($fatal), qr/^ended 08006/, 'does not have its query repeated either');
+	$cluster->wait_for('the server to stop', sub { !$cluster->is_up($primary) });
+	$cluster->node($primary)->{_pid} = undef;
+	$cluster->start($primary);
+	$cluster->configure($_, 'restart_after_crash = on') for $cluster->ids;
 	$cluster->settle;
 };
 
