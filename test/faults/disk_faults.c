@@ -12,6 +12,7 @@
  *	 sync hold TEXT     these calls do not begin until the line is gone (likewise)
  *	 free BYTES         statvfs reports so much free space for the directories of databases
  *	 room ENOSPC TEXT   statvfs reports no free space
+ *	 lookup hold TEXT   getaddrinfo waits for host names with that text until the line is gone
  *	 clock SECONDS      the server's wall clock is so far ahead
  */
 #ifndef _GNU_SOURCE
@@ -21,6 +22,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netdb.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -160,6 +162,15 @@ static off_t bytes_of(const struct iovec *parts, int n)
 			return -1;                                                                                       \
 		}                                                                                                    \
 	} while (0)
+
+int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints, struct addrinfo **result)
+{
+	bool held = host != NULL && (hints == NULL || (hints->ai_flags & AI_NUMERICHOST) == 0);
+
+	while (held && fault_now("lookup", host, &held) == 0 && held)
+		pause_ms(HOLD_LOOK_MS);
+	CALL_REAL(getaddrinfo, host, service, hints, result);
+}
 
 ssize_t write(int handle, const void *bytes, size_t length)
 {

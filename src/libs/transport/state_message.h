@@ -30,7 +30,8 @@ enum login_outcome
 	LOGIN_EXEMPT = 0, /* the first two are never sent */
 	LOGIN_PENDING = 1,
 	LOGIN_WORKS = 2,
-	LOGIN_REJECTED = 3,   /* by a closed port, by pg_hba.conf, or for its credentials */
+	LOGIN_REJECTED =
+		3, /* by a closed port, by pg_hba.conf, for its credentials, or with an error that will recur */
 	LOGIN_UNANSWERED = 4, /* the server has not sent a single byte */
 	LOGIN_FULL = 5,       /* it has no free connection slot or WAL sender */
 	LOGIN_FAILED = 6      /* it has answered, and then failed or taken too long */

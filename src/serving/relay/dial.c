@@ -15,6 +15,7 @@
 #include "storage/ipc.h"
 
 #include "pg_compat.h"
+#include "libs/transport/resolver.h"
 #include "store/client/port.h"
 #include "serving/relay/dial.h"
 #include "serving/guard/relay_role.h"
@@ -84,6 +85,9 @@ static char *hba_hint(const Link *link)
 static bool pass_on_error(Dial *dial)
 {
 	dial->link->is_full = has_sqlstate(dial, "53300");
+	/* Other errors recur at every login, such as that for a library which cannot be loaded. */
+	dial->link->is_rejected = !has_sqlstate(dial, "53") && !has_sqlstate(dial, "57") &&
+							  !has_sqlstate(dial, "55P03") && !has_sqlstate(dial, "40");
 	/* A moving session may find the connection slots taken by backends that are about to exit. */
 	if (!dial->greets_client && !has_sqlstate(dial, "57P") && (MyProcPort == NULL || !dial->link->is_full))
 		dial->link->hint = "See the server log of that node.";
@@ -344,17 +348,39 @@ static bool receive_greeting(Dial *dial)
 
 /* ---------------------------------------------------------------- connecting */
 
+/* A name server that does not answer must not keep a WAL receiver from its fence, or a worker from a shutdown. */
+static bool resolve(Link *link, const struct address_parts *parts, struct address_list *list)
+{
+	struct resolver *resolver = link->await != NULL ? resolver_create() : NULL;
+	struct resolver_answer answer = {.error = EAI_AGAIN};
+
+	if (resolver != NULL && resolver_ask(resolver, parts, 0))
+	{
+		link->socket = resolver_fd(resolver);
+		link->awaited = WL_SOCKET_READABLE;
+		while (!resolver_next(resolver, &answer) && link->await(link))
+			continue;
+		link->socket = PGINVALID_SOCKET;
+	}
+	else
+		answer.error = address_resolve(parts, &answer.list);
+	if (resolver != NULL)
+		resolver_destroy(resolver);
+	*list = answer.list;
+	return answer.error == 0 || link_fail(link, "Could not resolve host name \"%s\": %s.", parts->host,
+										  gai_strerror(answer.error));
+}
+
 static bool connect_to_host(Link *link, const char *address)
 {
 	uint64 deadline = link->deadline;
 	struct address_parts parts;
 	struct address_list list;
-	int error;
 
 	if (!address_split(address, &parts))
 		return link_fail(link, "That node has not published its paxoskv.sql_address.");
-	if (!address_numeric(&parts, &list) && (error = address_resolve(&parts, &list)) != 0)
-		return link_fail(link, "Could not resolve host name \"%s\": %s.", parts.host, gai_strerror(error));
+	if (!address_numeric(&parts, &list) && !resolve(link, &parts, &list))
+		return false;
 	for (uint32 i = 0; i < list.n; i++)
 	{
 		bool is_connected;

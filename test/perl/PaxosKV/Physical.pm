@@ -71,7 +71,11 @@ sub create_extension
 sub start
 {
 	my ($self, @ids) = @_;
-	$self->node($_)->launch for @ids;
+	for my $id (@ids)
+	{
+		local %ENV = (%ENV, $self->environment($id));
+		$self->node($id)->launch;
+	}
 	for my $id (@ids)
 	{
 		$self->wait_for("node $id to accept connections", sub { $self->try($id, 'SELECT 1', database => 'postgres')->{ok} });
