@@ -11,10 +11,14 @@
 #include "access/table.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_db_role_setting.h"
 #include "miscadmin.h"
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/procarray.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
@@ -36,6 +40,7 @@
 #define ATTEMPT_MIN_MS 1000
 /* A test makes at most this many further logins, however many databases there are. */
 #define OTHER_DATABASES_MAX 8
+#define LIBRARIES "session_preload_libraries="
 
 /* ---------------------------------------------------------------- being probed */
 
@@ -66,7 +71,7 @@ static void check_connection_limit(void)
 }
 
 /* Identifies the rules of pg_hba.conf that apply without and with TLS, because the relay tries both.  Leaves this connection's in the port. */
-static String *identify_rules(Port *port, char *database)
+static void append_rules(StringInfo needs, Port *port, char *database)
 {
 	const HbaLine *rules[2];
 
@@ -77,10 +82,51 @@ static String *identify_rules(Port *port, char *database)
 		hba_getauthmethod(port);
 		rules[i] = port->hba->auth_method != uaImplicitReject ? port->hba : NULL;
 	}
-	return makeString(psprintf("%p %p", (const void *) rules[0], (const void *) rules[1]));
+	appendStringInfo(needs, "%p %p", (const void *) rules[0], (const void *) rules[1]);
 }
 
-/* U34: returns one database for each set of rules that this login has not tested.  Those whose rule has other demands come first. */
+static void append_libraries(StringInfo needs, Oid database)
+{
+	Relation catalog = table_open(DbRoleSettingRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple tuple;
+	bool is_null = true;
+	Datum array = 0;
+	Datum *settings;
+	int n = 0;
+
+	ScanKeyInit(&keys[0], Anum_pg_db_role_setting_setdatabase, BTEqualStrategyNumber, F_OIDEQ, database);
+	ScanKeyInit(&keys[1], Anum_pg_db_role_setting_setrole, BTEqualStrategyNumber, F_OIDEQ, InvalidOid);
+	scan = systable_beginscan(catalog, DbRoleSettingDatidRolidIndexId, true, NULL, lengthof(keys), keys);
+	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		array = heap_getattr(tuple, Anum_pg_db_role_setting_setconfig, RelationGetDescr(catalog), &is_null);
+	if (!is_null)
+		deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT, &settings, NULL, &n);
+	for (int i = 0; i < n; i++)
+		if (strncmp(TextDatumGetCString(settings[i]), LIBRARIES, strlen(LIBRARIES)) == 0)
+			appendStringInfo(needs, " %s", TextDatumGetCString(settings[i]));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+}
+
+/* Describes what a login to that database needs from this machine: its rules, its locale, and its libraries. */
+static String *identify_needs(Port *port, HeapTuple tuple)
+{
+	static const AttrNumber locales[] = {Anum_pg_database_datcollate, Anum_pg_database_datctype};
+	Form_pg_database row = (Form_pg_database) GETSTRUCT(tuple);
+	StringInfo needs = makeStringInfo();
+	bool is_null;
+
+	append_rules(needs, port, pstrdup(NameStr(row->datname)));
+	for (size_t i = 0; i < lengthof(locales); i++)
+		appendStringInfo(needs, " %s",
+						 TextDatumGetCString(SysCacheGetAttr(DATABASEOID, tuple, locales[i], &is_null)));
+	append_libraries(needs, row->oid);
+	return makeString(needs->data);
+}
+
+/* U34: returns one database for each set of needs that this login has not tested.  Those whose rule has other demands come first. */
 static List *find_other_databases(void)
 {
 	Relation catalog = table_open(DatabaseRelationId, AccessShareLock);
@@ -90,18 +136,19 @@ static List *find_other_databases(void)
 	List *seen;
 
 	port.user_name = pstrdup(RELAY_ROLE);
-	seen = list_make1(identify_rules(&port, MyProcPort->database_name));
+	seen =
+		list_make1(identify_needs(&port, SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId))));
 	for (HeapTuple tuple; HeapTupleIsValid(tuple = systable_getnext(scan));)
 	{
 		Form_pg_database row = (Form_pg_database) GETSTRUCT(tuple);
 		char *name = pstrdup(NameStr(row->datname));
-		String *rules;
+		String *needs;
 
 		/* A limit below -1 marks a database whose removal was interrupted. */
 		if (!row->datallowconn || row->datistemplate || row->datconnlimit < -1 ||
-			list_member(seen, rules = identify_rules(&port, name)))
+			list_member(seen, needs = identify_needs(&port, tuple)))
 			continue;
-		seen = lappend(seen, rules);
+		seen = lappend(seen, needs);
 		if (port.hba->auth_method == MyProcPort->hba->auth_method && port.hba->clientcert == clientCertOff)
 			databases = lappend(databases, name);
 		else
