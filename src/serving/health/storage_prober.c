@@ -302,12 +302,17 @@ static void judge_connection_error(void *argument)
 	StorageFault *fault = argument;
 	int sqlstate = geterrcode();
 
+	/* PostgreSQL knows the tablespace only if the database exists, so its directory must be missing. */
+	if (sqlstate == ERRCODE_UNDEFINED_DATABASE && OidIsValid(MyDatabaseTableSpace) &&
+		access(GetDatabasePath(MyDatabaseId, MyDatabaseTableSpace), F_OK) != 0)
+		sqlstate = ERRCODE_UNDEFINED_FILE;
 	if (sqlstate == ERRCODE_UNDEFINED_DATABASE || sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
 		conclude(fault, false);
 	else if (fault->is_confirmed)
 		conclude(fault, true);
 	else if (sqlstate == ERRCODE_DATA_CORRUPTED || sqlstate == ERRCODE_INDEX_CORRUPTED ||
-			 sqlstate == ERRCODE_IO_ERROR)
+			 sqlstate == ERRCODE_IO_ERROR || sqlstate == ERRCODE_UNDEFINED_FILE ||
+			 sqlstate == ERRCODE_INSUFFICIENT_PRIVILEGE)
 	{
 		save_fault(fault);
 		conclude(fault, true);

@@ -87,8 +87,10 @@ void storage_note_repair(void)
 	if (clock_ms() > board->repaired_ms + SUSPECT_MS)
 		board->n_repairs = 0;
 	board->repaired_ms = clock_ms();
-	if (++board->n_repairs <= REPAIRS_MAX)
-		pg_atomic_write_u64(&board->failed_ms, 0);
+	if (++board->n_repairs > REPAIRS_MAX)
+		return;
+	pg_atomic_write_u64(&board->failed_ms, 0);
+	pg_atomic_write_u64(&board->judged_ms, 0);
 }
 
 static bool has_failed_within(uint64 ms)
@@ -174,17 +176,26 @@ static bool serves_other_database(void)
 		   (apply == NO_PROC || GetPGProcByNumber(apply)->databaseId != MyDatabaseId);
 }
 
+/* A login reports a database without its directory like an unknown one, except that its detail has the path. */
+static bool lacks_directory(const ErrorData *error)
+{
+	return paxoskv_physical && error->sqlerrcode == ERRCODE_UNDEFINED_DATABASE && error->filename != NULL &&
+		   strcmp(error->filename, "postinit.c") == 0 && error->detail != NULL &&
+		   strchr(error->detail, '/') != NULL;
+}
+
 void storage_note_error(const ErrorData *error)
 {
-	StorageError kind = storage_classify(error);
+	bool is_missing = lacks_directory(error);
+	StorageError kind = is_missing ? STORAGE_DOUBTFUL : storage_classify(error);
 
 	if (kind == STORAGE_UNRELATED || MyProc == NULL || serves_other_database())
 		return;
 	if (kind == STORAGE_CERTAIN)
 		note_unexamined_failure();
 	SpinLockAcquire(&board->mutex);
-	board->lead.sqlstate = error->sqlerrcode;
-	strlcpy(board->lead.message, error->message, sizeof(board->lead.message));
+	board->lead.sqlstate = is_missing ? ERRCODE_UNDEFINED_FILE : error->sqlerrcode;
+	strlcpy(board->lead.message, is_missing ? error->detail : error->message, sizeof(board->lead.message));
 	SpinLockRelease(&board->mutex);
 	pg_atomic_write_u32(&board->has_lead, 1);
 }
