@@ -9,6 +9,7 @@
 
 #include "base/role_names.h"
 #include "engines/engines.h"
+#include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
 #include "engines/physical/data_files.h"
@@ -61,6 +62,7 @@ static void start_server(void)
 	postmaster_start();
 	receiver_install();
 	replay_install();
+	archiving_install();
 	physical_wrap_redo();
 	tablespaces_wrap_redo();
 	data_files_wrap_redo();

@@ -198,7 +198,7 @@ static void unfit_primary(void)
 	EXPECT(ask_after(300) == CONTROL_DEPOSE && command.report.flags == 0);
 }
 
-/* A leaving primary asks for a transfer if the election can do without it, or has all voters, and pauses between its attempts. */
+/* A leaving primary asks for a transfer if the election can do without it, has all voters, or shuts them out.  It pauses between its attempts. */
 static void relief(void)
 {
 	serve(3);
@@ -209,6 +209,25 @@ static void relief(void)
 	EXPECT(ask() == 0);
 	facts.live = 0x03;
 	EXPECT(ask() == CONTROL_TRANSFER && ask() == 0);
+
+	serve(3);
+	standbys_report(REPORT_IS_READY);
+	facts.relief = (struct control_transfer){2, CAUSE_LEAVING};
+	vote(3, 0, END_LSN);
+	facts.senders = 0x06;
+	EXPECT(ask() == 0);
+	facts.is_unfit = true;
+	facts.senders = 0x02;
+	EXPECT(ask() == 0);
+	facts.senders = 0x06;
+	EXPECT(ask() == CONTROL_TRANSFER);
+
+	serve(3);
+	standbys_report(REPORT_IS_READY);
+	facts.relief = (struct control_transfer){2, CAUSE_LEAVING};
+	vote(3, 0, END_LSN);
+	facts.inaccessible = 0x01;
+	EXPECT(ask() == CONTROL_TRANSFER);
 
 	serve(5);
 	facts.relief = (struct control_transfer){2, CAUSE_LEAVING};

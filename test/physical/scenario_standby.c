@@ -72,6 +72,22 @@ static void candidacy(void)
 	EXPECT(reported_flags() == REPORT_VOTES);
 }
 
+/* U41: the WAL that a rewind has copied does not raise the node's vote, and need not be reported before a clone. */
+static void unfinished_rewind(void)
+{
+	start_in_vacant_term();
+	stock.needed.lsn = ++stock.replayed.lsn + 1;
+	stock.is_consistent = false;
+	facts.is_rewind_unfinished = true;
+	park();
+	publish(CONTROL_REPORT);
+	vote(1, CANDIDACY, END_LSN);
+	EXPECT(control_can_win(control, 0));
+	elect(1);
+	facts.verdict = VERDICT_DIVERGED;
+	EXPECT(step() == ACTION_CLONE);
+}
+
 /* An election waits for the votes, so any change is reported at once. */
 static void urgent_votes(void)
 {
@@ -528,6 +544,7 @@ static void discarding(void)
 const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(restarted_primary),
 											 SCENARIO(candidacy),
+											 SCENARIO(unfinished_rewind),
 											 SCENARIO(urgent_votes),
 											 SCENARIO(rivals),
 											 SCENARIO(inaccessible_candidate),

@@ -41,6 +41,7 @@ struct data
 	uint64_t system_id;
 	bool is_replaceable;
 	bool cannot_rewind;
+	bool is_rewind_unfinished;
 	bool is_rogue; /* it was promoted without the steward */
 	Wal written;
 	Wal flushed;

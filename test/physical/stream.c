@@ -87,6 +87,14 @@ static struct sender *admit(struct node *primary, struct node *node)
 	return vacant;
 }
 
+static void acknowledge(struct node *node)
+{
+	if (node->data.is_rewind_unfinished)
+		return;
+	note_acknowledgment(node);
+	node->server.upstream->in_transit_lsn = lsn_of(node->data.flushed);
+}
+
 static void connect_receiver(struct node *node)
 {
 	struct server *server = &node->server;
@@ -108,9 +116,8 @@ static void connect_receiver(struct node *node)
 	server->receiver = RECEIVER_STREAMING;
 	node->notes.n_rewinds = 0;
 	server->connection = server->upstream->connection;
-	server->upstream->in_transit_lsn = stock.replayed.lsn;
 	node->data.newest_timeline = primary->data.newest_timeline;
-	note_acknowledgment(node);
+	acknowledge(node);
 }
 
 static void receive(struct node *node)
@@ -121,11 +128,9 @@ static void receive(struct node *node)
 	bool is_open = server->upstream->connection == server->connection;
 
 	if (is_open && data->flushed != data->written && proceeds(node, STALL_FLUSH))
-	{
 		flush_wal(node);
-		note_acknowledgment(node);
-		server->upstream->in_transit_lsn = lsn_of(data->flushed);
-	}
+	if (is_open && server->upstream->in_transit_lsn != lsn_of(data->flushed))
+		acknowledge(node);
 	if (is_stalled(node, STALL_WAL_LINK) != is_stalled(server->source, STALL_WAL_LINK) ||
 		!proceeds(node, STALL_RECEIVE))
 		return;
@@ -216,6 +221,7 @@ void run_standby(struct node *node)
 	}
 	if (server->replayed != node->data.flushed && proceeds(node, STALL_REPLAY))
 		replay(node);
+	node->data.is_rewind_unfinished &= lsn_of(server->replayed) < lsn_of(node->data.needed);
 	if (server->receiver == RECEIVER_ABSENT && server->replayed == node->data.flushed)
 		server->receiver = RECEIVER_PARKED;
 	if (server->is_cloning && server->clone == JOB_PENDING)

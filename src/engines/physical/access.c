@@ -72,6 +72,11 @@ static bool is_long_rejected(const struct login_result *result)
 	return cannot_stream(result) && result->is_lasting && result->outcome == LOGIN_REJECTED;
 }
 
+static bool is_long_without_sessions(const struct login_result *result)
+{
+	return result->purpose == LOGIN_TO_REWIND && result->is_lasting && result->outcome == LOGIN_REJECTED;
+}
+
 static bool is_long_unanswered(const struct login_result *result)
 {
 	return cannot_stream(result) && result->is_lasting && result->outcome == LOGIN_UNANSWERED;
@@ -94,20 +99,13 @@ static uint32 voters_that(LoginTest test, const struct control *control, uint32 
 	return places;
 }
 
-static uint32 bit_of(const struct control *control, uint32 node_id)
-{
-	int place = control_place(control, node_id);
-
-	return place >= 0 ? 1u << place : 0;
-}
-
 /* ---------------------------------------------------------------- conclusions */
 
 /* The node whose term is ending has to restart, and may be lost although it still seems live, so a successor cannot count on it. */
 uint32 access_inaccessible_places(const struct control *control, uint32 live)
 {
 	uint32 others =
-		live & ~bit_of(control, control->primary_id != 0 ? control->primary_id : control->former_id);
+		live & ~control_bit_of(control, control->primary_id != 0 ? control->primary_id : control->former_id);
 	uint32 places = 0;
 
 	for (int i = 0; i < (int) control->config.n_members; i++)
@@ -129,10 +127,13 @@ static bool is_accepting_connections(void)
 		   (pg_atomic_read_u32(&board->measured) & VITAL_CONNECTIONS_FULL) != 0;
 }
 
-bool access_is_primary_closed(const struct control *control, uint32 live)
+bool access_is_primary_closed(const struct control *control, uint32 live, uint32 successor_id)
 {
 	uint32 places = voters_that(is_long_rejected, control, live, control->primary_id);
 
+	/* The cause may be in the catalogs, which all nodes have. */
+	if (voters_that(cannot_open_session, control, live, successor_id) == 0)
+		places |= voters_that(is_long_without_sessions, control, live, control->primary_id);
 	if (!is_accepting_connections())
 		places |= voters_that(is_long_unanswered, control, live, control->primary_id);
 	return voters_have_majority(control->next_voters, places);
@@ -165,7 +166,7 @@ const char *access_obstacle(const struct control *control, uint32 live, uint32 n
 		return explain(control, failing != 0 ? failing : pending, node_id);
 	excused = voters_that(cannot_stream, control, live, control->primary_id);
 	if (succession_is_unwanted(control->primary_id) || voters_have_majority(control->next_voters, excused))
-		excused |= bit_of(control, control->primary_id);
+		excused |= control_bit_of(control, control->primary_id);
 	if (voters_that(cannot_open_session, control, live, control->primary_id) != 0)
 		refused = 0;
 	failing = (failing | refused) & ~excused;

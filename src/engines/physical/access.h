@@ -21,7 +21,7 @@ extern uint64 access_patience_ms(void);
 extern const char *access_obstacle(const struct control *control, uint32 live, uint32 node_id);
 /* See "inaccessible" in struct steward_facts. */
 extern uint32 access_inaccessible_places(const struct control *control, uint32 live);
-/* On the primary: whether a majority has long been unable to log in here, for a reason other than load. */
-extern bool access_is_primary_closed(const struct control *control, uint32 live);
+/* On the primary: whether a majority has long been unable to log in here, for a reason other than load that the successor does not share. */
+extern bool access_is_primary_closed(const struct control *control, uint32 live, uint32 successor_id);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_ACCESS_H */

@@ -8,16 +8,21 @@
  */
 #include "postgres.h"
 
+#include <signal.h>
 #include <unistd.h>
 
 #include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
+#include "miscadmin.h"
+#include "pgstat.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
+#include "utils/guc_tables.h"
 #include "utils/memutils.h"
 
+#include "pg_compat.h"
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 #include "engines/physical/tunnel.h"
@@ -197,12 +202,13 @@ static enum job_state ask_members(XLogSegNo segment, const char *name, int file)
 }
 
 /* A node that stays down must not make the others fill their disks.  While archiving fails, giving its segments up would free nothing. */
-static bool has_waited_in_vain(XLogSegNo segment, uint64 since_ms)
+static bool has_waited_in_vain(uint64 since_ms)
 {
 	VitalsBoard *board = &paxos_shared->state.vitals;
+	uint64 retained = GetFlushRecPtr(NULL) - pg_atomic_read_u64(&physical_board->missing_lsn);
 
 	return clock_ms() > since_ms + FETCH_PATIENCE_TIMEOUTS * (uint64) paxoskv_primary_timeout &&
-		   GetFlushRecPtr(NULL) - segment * wal_segment_size > pg_atomic_read_u64(&board->wal_limit) &&
+		   retained > pg_atomic_read_u64(&board->wal_limit) &&
 		   (pg_atomic_read_u32(&board->physical) & VITAL_ARCHIVING_FAILS) == 0;
 }
 
@@ -227,8 +233,10 @@ static bool fetch(XLogSegNo segment, const char *name)
 	(void) CloseTransientFile(file);
 	if (result == JOB_DONE || supplied_ms == 0)
 		supplied_ms = clock_ms();
-	else if (has_waited_in_vain(segment, supplied_ms))
+	else if (has_waited_in_vain(supplied_ms))
 		result = JOB_FAILED;
+	physical_set_trouble(result == JOB_PENDING ? psprintf("No running node has supplied segment %s.", name)
+											   : "");
 	if (result == JOB_DONE && durable_rename(FETCHED_FILE, psprintf(XLOGDIR "/%s", name), LOG) == 0)
 	{
 		(void) clear_padding(name, segment);
@@ -251,6 +259,48 @@ static bool fetch(XLogSegNo segment, const char *name)
 	return result == JOB_FAILED;
 }
 
+/* ---------------------------------------------------------------- archive_timeout */
+
+static bool is_archive_down(void)
+{
+	return (pg_atomic_read_u32(&paxos_shared->state.vitals.physical) &
+			(VITAL_ARCHIVING_FAILS | VITAL_REFUSES_WRITES)) != 0;
+}
+
+static bool check_timeout(int *seconds, void **extra, GucSource source)
+{
+	if (MyBackendType == B_CHECKPOINTER && is_archive_down())
+		*seconds = 0;
+	return true;
+}
+
+void archiving_install(void)
+{
+	int n;
+	struct config_generic **settings = compat_guc_variables(&n);
+
+	for (int i = 0; i < n; i++)
+		if (strcmp(settings[i]->name, "archive_timeout") == 0)
+			((struct config_int *) settings[i])->check_hook = check_timeout;
+}
+
+/*
+ * U38: even an idle primary writes some WAL, so archive_timeout would go on filling the disk with a segment each time, although none of
+ * them gets to the archive.  Only the checkpointer uses that setting, so it reloads it whenever the archive fails or recovers.
+ */
+static void suspend_timeout_during_outage(void)
+{
+	static bool was_down = false;
+
+	if (was_down == is_archive_down())
+		return;
+	was_down = !was_down;
+	for (int i = 1; i <= pgstat_fetch_stat_numbackends(); i++)
+		if (compat_backend_status(i)->backendStatus.st_backendType == B_CHECKPOINTER)
+			(void) kill(compat_backend_status(i)->backendStatus.st_procpid, SIGHUP);
+	pgstat_clear_snapshot();
+}
+
 /* ---------------------------------------------------------------- on the primary */
 
 void archiving_follow(void)
@@ -259,6 +309,7 @@ void archiving_follow(void)
 	XLogSegNo missing_end = pg_atomic_read_u64(&physical_board->missing_lsn) / wal_segment_size;
 	static List *history = NIL;
 
+	suspend_timeout_during_outage();
 	if (segment == 0 || RecoveryInProgress() || segment >= GetFlushRecPtr(NULL) / wal_segment_size)
 		return;
 	/* A primary's timeline changes only with a restart. */

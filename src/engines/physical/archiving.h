@@ -8,6 +8,8 @@
 
 #include "engines/physical/rules/control.h"
 
+/* In the postmaster. */
+extern void archiving_install(void);
 /* For the steward, between writing the fillers and promoting: queues what earlier primaries may not have archived. */
 extern void archiving_take_over(const struct control *control);
 /* For the WAL keeper: publishes how far the primary's archiver has come. */

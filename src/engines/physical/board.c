@@ -57,6 +57,8 @@ void physical_board_attach(void)
 	pg_atomic_init_u32(&board->may_read, 0);
 	pg_atomic_init_u32(&board->blocker, 0);
 	pg_atomic_init_u32(&board->is_cloning, 0);
+	pg_atomic_init_u32(&board->is_replay_awaited, 0);
+	pg_atomic_init_u32(&board->is_replay_late, 0);
 	pg_atomic_init_u64(&board->keep_lsn, 0);
 	pg_atomic_init_u64(&board->archived_lsn, 0);
 	pg_atomic_init_u64(&board->missing_lsn, 0);
@@ -134,6 +136,12 @@ uint32 physical_live_places(const struct control *control)
 	}
 	LWLockRelease(paxos_shared->status_lock);
 	return places;
+}
+
+bool physical_is_current(const struct control *control)
+{
+	return control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id),
+								 physical_board->life);
 }
 
 void physical_set_trouble(const char *sentence)

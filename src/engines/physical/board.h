@@ -109,6 +109,7 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 may_read; /* U13: as a standby */
 	pg_atomic_uint32 blocker;  /* the process that has made the last drain fail */
 	pg_atomic_uint32 is_cloning;
+	pg_atomic_uint32 is_replay_awaited; /* U4: by an election, or by the new primary */
 
 	/* Written by the job that clones, and reset by the steward. */
 	pg_atomic_uint64 clone_lacks_bytes;
@@ -124,6 +125,7 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 is_disk_full; /* on the primary, only if a successor would have more room */
 	pg_atomic_uint32 refuses_writes;
 	pg_atomic_uint32 commit_delay_ms;
+	pg_atomic_uint32 is_replay_late; /* U37: its backlog is approaching the limit */
 	pg_atomic_uint32 is_stopping;
 
 	/* Written by the consensus worker: the last slot that has set a preference. */
@@ -144,6 +146,14 @@ extern bool physical_post(Mailbox mailbox, const struct control_command *command
 extern bool physical_is_posted(Mailbox mailbox);
 /* Returns the places of the members that answer. */
 extern uint32 physical_live_places(const struct control *control);
+
+/* U1: whether this life's first report has come back through the log.  Until then, the control state may be an old one. */
+extern bool physical_is_current(const struct control *control);
+
+static inline bool wait_is_of_class(uint32 wait_event, uint32 class)
+{
+	return wait_event >> 24 == class >> 24;
+}
 
 extern void physical_set_trouble(const char *sentence);
 /* Returns a palloc'd copy. */

@@ -32,6 +32,7 @@
 #include "pg_compat.h"
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
+#include "engines/physical/disk_space.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/replay.h"
@@ -107,8 +108,8 @@ static void give_up_client(void)
 	uint32 event = MyProc->wait_event_info;
 
 	if (whereToSendOutput != DestRemote ||
-		(event != WAIT_EVENT_SYNC_REP && event >> 24 != PG_WAIT_LOCK >> 24 &&
-		 event >> 24 != PG_WAIT_LWLOCK >> 24))
+		(event != WAIT_EVENT_SYNC_REP && !wait_is_of_class(event, PG_WAIT_LOCK) &&
+		 !wait_is_of_class(event, PG_WAIT_LWLOCK)))
 		return;
 	end_connection(error, sizeof(error));
 	ClientConnectionLost = InterruptPending = true;
@@ -326,6 +327,9 @@ static void pin_if_unlogged(void)
 /* This catches every way of writing, whether or not a statement has announced it. */
 void physical_check_commit(XactEvent event)
 {
+	/* U38: these workers write without a statement.  Each commits before it begins its work, so this stops them in time. */
+	if (MyBackendType == B_AUTOVAC_WORKER || IsLogicalWorker())
+		disk_check_write();
 	if (!physical_needs_quorum(event))
 		return;
 	replay_pace_commit();

@@ -22,8 +22,9 @@
 #include "engines/physical/access.h"
 #include "engines/physical/board.h"
 #include "engines/physical/condition.h"
-#include "engines/physical/unreadable.h"
+#include "engines/physical/disk_space.h"
 #include "engines/physical/replay.h"
+#include "engines/physical/unreadable.h"
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
@@ -36,14 +37,6 @@
 #define ARCHIVE_STALL_S 60
 /* Samples are a sixteenth of the lag apart, so these cover hours. */
 #define LAG_SAMPLES 128
-
-/* Returns 0 if there is no primary. */
-static uint64 primary_lsn(const struct control *control)
-{
-	int place = control_place(control, control->primary_id);
-
-	return place >= 0 ? control->nodes[place].report.position.lsn : 0;
-}
 
 /* ---------------------------------------------------------------- this node */
 
@@ -83,10 +76,10 @@ static uint32 measure_standby(uint64 *lag_ms)
 	SpinLockAcquire(&physical_board->receiver.mutex);
 	streams = physical_board->receiver.is_streaming && timeline == control->term && place >= 0;
 	SpinLockRelease(&physical_board->receiver.mutex);
-	*lag_ms = measure_lag(primary_lsn(control), replayed);
+	*lag_ms = measure_lag(control_primary_lsn(control), replayed);
 	/* A node with failing storage never reports that it is ready. */
 	has_caught_up = streams && (has_caught_up || control_has_flag(control, place, REPORT_IS_READY) ||
-								(storage_is_failing() && replayed >= primary_lsn(control)));
+								(storage_is_failing() && replayed >= control_primary_lsn(control)));
 	if (streams)
 		return has_caught_up ? VITAL_STREAMS : VITAL_STREAMS | VITAL_CATCHES_UP;
 	return pg_atomic_read_u32(&physical_board->is_cloning) != 0 ? VITAL_CLONES : 0;
@@ -131,7 +124,7 @@ static bool archiving_fails(TimestampTz promoted_at)
 	return fails;
 }
 
-/* This worker holds the node's own slot, so that is active.  A synchronized copy follows its original. */
+/* This worker holds the node's own slot, so that is active.  A synchronized copy follows its original, but keeps that mark after a promotion. */
 static void find_idle_slot(void)
 {
 	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetFlushRecPtr(NULL);
@@ -143,7 +136,7 @@ static void find_idle_slot(void)
 		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 		XLogRecPtr kept = slot->data.restart_lsn;
 
-		if (slot->in_use && slot->active_pid == 0 && !compat_slot_is_synced(slot) &&
+		if (slot->in_use && slot->active_pid == 0 && !(RecoveryInProgress() && compat_slot_is_synced(slot)) &&
 			!compat_slot_is_invalid(slot) && kept != InvalidXLogRecPtr &&
 			kept + (uint64) max_wal_size_mb * 1024 * 1024 < end)
 			name = slot->data.name;
@@ -185,7 +178,7 @@ void condition_measure(void)
 	else if (archiving_fails(Max(promoted_at, PgStartTime)))
 		vitals |= VITAL_ARCHIVING_FAILS;
 	vitals |= access_own_vitals(physical_read_control());
-	if (pg_atomic_read_u32(&physical_board->refuses_writes) != 0)
+	if (disk_refuses_writes())
 		vitals |= VITAL_REFUSES_WRITES;
 	if (unreadable_prevents_clones())
 		vitals |= VITAL_HAS_UNREADABLE_FILE;
@@ -228,7 +221,7 @@ WalMember condition_of_member(uint32 node_id, uint32 vitals)
 {
 	const struct control *control = physical_read_control();
 	int place = control_place(control, node_id);
-	uint64 end = primary_lsn(control);
+	uint64 end = control_primary_lsn(control);
 	const struct control_node *node;
 
 	if (place < 0)

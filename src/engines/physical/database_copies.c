@@ -9,10 +9,13 @@
 
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
 #include "catalog/pg_control.h"
 #include "commands/dbcommands_xlog.h"
+#include "commands/defrem.h"
 #include "postmaster/bgwriter.h"
 
+#include "engines/physical/board.h"
 #include "engines/physical/database_copies.h"
 #include "engines/physical/local_wal.h"
 #include "engines/physical/rejoin.h"
@@ -33,7 +36,8 @@ static void redo_database(XLogReaderState *record)
 {
 	bool is_copy = (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_DBASE_CREATE_FILE_COPY;
 
-	if (is_copy && local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr)
+	if (is_copy && (local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr ||
+					(!reachedConsistency && local_wal_is_rewind_unfinished())))
 	{
 		rejoin_order_discard();
 		ereport(FATAL,
@@ -68,4 +72,47 @@ void database_copies_wrap_redo(void)
 	RmgrTable[RM_DBASE_ID].rm_redo = redo_database;
 	next_xlog_redo = RmgrTable[RM_XLOG_ID].rm_redo;
 	RmgrTable[RM_XLOG_ID].rm_redo = redo_checkpoint;
+}
+
+/* ---------------------------------------------------------------- on the primary */
+
+/* Returns the ID of another member that answers, but has not caught up; or 0. */
+static uint32 find_rejoining_member(void)
+{
+	const struct control *control = physical_read_control();
+	uint32 others = physical_live_places(control) & ~control_bit_of(control, control->primary_id);
+
+	for (int i = 0; i < (int) control->config.n_members; i++)
+		if ((others >> i & 1) != 0 && !control_has_flag(control, i, REPORT_IS_READY))
+			return control->config.members[i].node_id;
+	return 0;
+}
+
+static DefElem *find_file_copy(const PlannedStmt *statement)
+{
+	ListCell *cell;
+
+	foreach (cell, castNode(CreatedbStmt, statement->utilityStmt)->options)
+	{
+		DefElem *option = lfirst_node(DefElem, cell);
+
+		if (strcmp(option->defname, "strategy") == 0 && option->arg != NULL &&
+			pg_strcasecmp(defGetString(option), "file_copy") == 0)
+			return option;
+	}
+	return NULL;
+}
+
+/* A job that keeps creating databases would otherwise spoil every clone.  Both strategies have the same result. */
+PlannedStmt *database_copies_choose_strategy(PlannedStmt *statement)
+{
+	uint32 node_id;
+
+	if (RecoveryInProgress() || find_file_copy(statement) == NULL || (node_id = find_rejoining_member()) == 0)
+		return statement;
+	ereport(NOTICE,
+			(errmsg("using strategy \"wal_log\", because node %u may be cloning the primary", node_id)));
+	statement = copyObject(statement);
+	find_file_copy(statement)->arg = (Node *) makeString("wal_log");
+	return statement;
 }

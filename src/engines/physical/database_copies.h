@@ -6,7 +6,11 @@
 
 #include "postgres.h"
 
+#include "nodes/plannodes.h"
+
 /* In the postmaster. */
 extern void database_copies_wrap_redo(void);
+/* For CREATE DATABASE.  Returns the statement, or a copy that logs the data if another node is rejoining. */
+extern PlannedStmt *database_copies_choose_strategy(PlannedStmt *statement);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_DATABASE_COPIES_H */

@@ -7,22 +7,30 @@
  */
 #include "postgres.h"
 
+#include <signal.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "access/transam.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
 #include "common/file_utils.h"
+#include "common/relpath.h"
+#include "miscadmin.h"
 #include "replication/slot.h"
+#include "replication/walreceiver.h"
 #include "storage/fd.h"
+#include "storage/proc.h"
 
 #include "pg_compat.h"
 #include "engines/physical/board.h"
 #include "engines/physical/data_files.h"
 #include "engines/physical/disk_space.h"
+#include "engines/physical/node_file.h"
+#include "engines/physical/tablespaces.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
@@ -31,8 +39,9 @@
 #define MB ((uint64) 1024 * 1024)
 /* A query that fills the disk fails, and frees the space at once. */
 #define FULL_MS 3000
-/* A standby keeps this much free for the WAL that arrives between two turns: 1% of the disk, within these bounds. */
-#define RESERVE_SEGMENTS_MIN 6
+/* The reserves are for what is written between two turns. */
+#define WAL_RESERVE_SEGMENTS_MIN 6
+#define DATA_RESERVE_SEGMENTS_MIN 4
 #define RESERVE_BYTES_MAX (4096 * MB)
 /* What initdb makes, without its WAL. */
 #define EMPTY_DATA_BYTES (32 * MB)
@@ -67,6 +76,32 @@ static uint64 tree_bytes(const char *path)
 	return bytes;
 }
 
+/* A tablespace's directory need not exist yet. */
+static const char *existing_ancestor(const char *path)
+{
+	char *ancestor = pstrdup(path);
+
+	while (access(ancestor, F_OK) != 0 && strlen(ancestor) > 1)
+		get_parent_directory(ancestor);
+	return ancestor;
+}
+
+static dev_t device_of(const char *path)
+{
+	struct stat status;
+
+	return stat(existing_ancestor(path), &status) == 0 ? status.st_dev : 0;
+}
+
+/* Returns 1% of that file system, within bounds. */
+static uint64 reserve_of(const char *path, int n_segments_min)
+{
+	struct statvfs disk;
+	uint64 share = statvfs(path, &disk) == 0 ? (uint64) disk.f_blocks * disk.f_frsize / 100 : 0;
+
+	return Max((uint64) n_segments_min * wal_segment_size, Min(share, RESERVE_BYTES_MAX));
+}
+
 bool disk_is_full(int n_segments)
 {
 	uint64 bytes = (uint64) n_segments * wal_segment_size;
@@ -78,10 +113,7 @@ bool disk_is_full(int n_segments)
 
 static uint64 standby_reserve(void)
 {
-	struct statvfs disk;
-	uint64 share = statvfs(XLOGDIR, &disk) == 0 ? (uint64) disk.f_blocks * disk.f_frsize / 100 : 0;
-
-	return Max((uint64) RESERVE_SEGMENTS_MIN * wal_segment_size, Min(share, RESERVE_BYTES_MAX));
+	return reserve_of(XLOGDIR, WAL_RESERVE_SEGMENTS_MIN);
 }
 
 /* The primary stops first, so that a standby with a disk of the same size never has to give up unarchived WAL. */
@@ -90,11 +122,33 @@ static uint64 primary_reserve(void)
 	return standby_reserve() * 3 / 2;
 }
 
+/* New WAL first goes into the recycled segments.  They are counted only if that can matter, because pg_wal may have very many files. */
+static uint64 wal_room(void)
+{
+	uint64 room = disk_room(XLOGDIR);
+	XLogRecPtr end = RecoveryInProgress() ? Max(GetWalRcvFlushRecPtr(NULL, NULL), node_file->acknowledged.lsn)
+										  : GetInsertRecPtr();
+	ListCell *cell;
+
+	foreach (cell, room < primary_reserve() ? file_names_in(XLOGDIR) : NIL)
+	{
+		TimeLineID timeline;
+		XLogSegNo segment;
+
+		if (!IsXLogFileName((char *) lfirst(cell)))
+			continue;
+		XLogFromFileName((char *) lfirst(cell), &timeline, &segment, wal_segment_size);
+		room += segment > end / wal_segment_size ? wal_segment_size : 0;
+	}
+	return room;
+}
+
 uint64 disk_lacks_wal_bytes(void)
 {
 	uint64 reserve = standby_reserve();
+	uint64 room = wal_room();
 
-	return reserve - Min(reserve, disk_room(XLOGDIR));
+	return reserve - Min(reserve, room);
 }
 
 static XLogRecPtr oldest_needed_lsn(XLogRecPtr lsn)
@@ -169,7 +223,7 @@ static bool watch_archive(void)
 	XLogRecPtr archived = pg_atomic_read_u64(&physical_board->archived_lsn);
 	XLogRecPtr end = GetFlushRecPtr(NULL);
 	uint64 reserve = primary_reserve();
-	uint64 available = disk_room(XLOGDIR);
+	uint64 available = wal_room();
 	bool is_out = archived != 0 && available < reserve && end > archived + standby_reserve() / 2;
 
 	if (pg_atomic_exchange_u32(&physical_board->refuses_writes, is_out) != (uint32) is_out)
@@ -183,15 +237,106 @@ static bool watch_archive(void)
 	return is_out;
 }
 
+bool disk_refuses_writes(void)
+{
+	return pg_atomic_read_u32(&physical_board->refuses_writes) != 0;
+}
+
 void disk_check_write(void)
 {
-	if (pg_atomic_read_u32(&physical_board->refuses_writes) != 0)
+	if (disk_refuses_writes())
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_DISK_FULL),
 			 errmsg("cannot write while unarchived WAL nearly fills the disk of node %d", paxoskv_node_id),
 			 errdetail("Nothing was changed."),
 			 errhint("Repair WAL archiving, or enlarge the disk. Writes then resume automatically.")));
+}
+
+/* ---------------------------------------------------------------- statements that fill the disk */
+
+static List *list_data_directories(void)
+{
+	List *paths = list_make1("base");
+	ListCell *cell;
+
+	foreach (cell, file_names_in(TABLESPACES))
+		paths = lappend(paths,
+						psprintf(TABLESPACES "/%s/%s", (char *) lfirst(cell), TABLESPACE_VERSION_DIRECTORY));
+	return paths;
+}
+
+/* Returns the size of the queries' temporary files on the file system of that path. */
+static uint64 temporary_bytes(const char *path)
+{
+	uint64 bytes = 0;
+	ListCell *cell;
+
+	foreach (cell, list_data_directories())
+		if (device_of(lfirst(cell)) == device_of(path))
+			bytes += tree_bytes(file_join(lfirst(cell), PG_TEMP_FILES_DIR));
+	return bytes;
+}
+
+static bool is_full_of_temporary_files(void)
+{
+	return temporary_bytes(disk_room("base") <= disk_room(XLOGDIR) ? "base" : XLOGDIR) >=
+		   (uint64) wal_segment_size;
+}
+
+/* Returns how much of their reserves the disks have lost.  Temporary files do not count, because the standbys do not get them. */
+static uint64 measure_shortage(void)
+{
+	uint64 room = disk_refuses_writes() ? wal_room() : PG_UINT64_MAX;
+	uint64 shortage = primary_reserve() - Min(primary_reserve(), room);
+	ListCell *cell;
+
+	foreach (cell, list_data_directories())
+	{
+		uint64 reserve = reserve_of(lfirst(cell), DATA_RESERVE_SEGMENTS_MIN);
+
+		if ((room = disk_room(lfirst(cell))) < reserve && (room += temporary_bytes(lfirst(cell))) < reserve)
+			shortage += reserve - room;
+	}
+	return shortage;
+}
+
+static void cancel_writers_before(TransactionId xid)
+{
+	int apply_procno = (int) pg_atomic_read_u32(&paxos_shared->apply_procno);
+
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		const volatile PGPROC *proc = GetPGProcByNumber(i);
+		TransactionId own = proc->xid;
+		pid_t pid = proc->procLatch.owner_pid;
+		bool writes = TransactionIdIsValid(own)
+						  ? TransactionIdPrecedes(own, xid)
+						  : (proc->statusFlags & PROC_IN_VACUUM) != 0 && disk_refuses_writes();
+
+		if (writes && pid != 0 && i != apply_procno && kill(pid, SIGINT) == 0)
+			ereport(LOG,
+					(errcode(ERRCODE_DISK_FULL),
+					 errmsg("paxoskv is canceling process %d, because a disk is nearly full", (int) pid)));
+	}
+}
+
+/*
+ * A statement that fills the disk fails, and may then give the space back.  But a standby with slightly less room would never get as far as
+ * that rollback.  And during an outage of the archive, the statements that began before the refusal go on writing WAL.  So each time that
+ * another segment's worth of a reserve is gone, this cancels the transactions that were already writing at the previous turn.
+ */
+static void stop_runaway_writers(void)
+{
+	static TransactionId previous_xid = InvalidTransactionId;
+	static uint64 tolerated = 0;
+	uint64 shortage = measure_shortage();
+
+	if (shortage >= tolerated + wal_segment_size && TransactionIdIsValid(previous_xid))
+		cancel_writers_before(previous_xid);
+	if (shortage >= tolerated + wal_segment_size || shortage < tolerated)
+		tolerated = shortage;
+	previous_xid = ReadNextTransactionId();
 }
 
 void disk_watch(void)
@@ -201,9 +346,9 @@ void disk_watch(void)
 
 	if (!RecoveryInProgress())
 	{
-		bool is_inherited = watch_archive() ||
-							(is_full && tree_bytes("base/" PG_TEMP_FILES_DIR) >= (uint64) wal_segment_size);
+		bool is_inherited = watch_archive() || (is_full && is_full_of_temporary_files());
 
+		stop_runaway_writers();
 		if (!is_full || is_inherited || had_room_ms == 0)
 			had_room_ms = clock_ms();
 		is_full = clock_ms() >= had_room_ms + FULL_MS;
@@ -212,23 +357,6 @@ void disk_watch(void)
 }
 
 /* ---------------------------------------------------------------- clones */
-
-/* A tablespace's directory need not exist yet. */
-static const char *existing_ancestor(const char *path)
-{
-	char *ancestor = pstrdup(path);
-
-	while (access(ancestor, F_OK) != 0 && strlen(ancestor) > 1)
-		get_parent_directory(ancestor);
-	return ancestor;
-}
-
-static dev_t device_of(const char *path)
-{
-	struct stat status;
-
-	return stat(existing_ancestor(path), &status) == 0 ? status.st_dev : 0;
-}
 
 /* On these file systems, a file's size says little about the space that it takes. */
 static bool may_compress(const char *path)
@@ -258,11 +386,15 @@ static uint64 sum_parts(const List *parts, const char *path, uint64 *own)
 	return bytes;
 }
 
-/* The copy also needs room for the WAL that is written meanwhile.  That is unknown, so a tight fit is tried, and blamed if the copy fails. */
+/* Returns what discarding would free of that much data. */
+static uint64 freed_by_discarding(uint64 own)
+{
+	return own - Min(own, EMPTY_DATA_BYTES + wal_segment_size);
+}
+
 bool disk_has_room_for_clone(const List *parts)
 {
 	uint64 lacking = 0;
-	bool is_tight = false;
 	bool fits_in_place = true;
 	ListCell *cell;
 
@@ -272,15 +404,32 @@ bool disk_has_room_for_clone(const List *parts)
 		uint64 available = disk_room(existing_ancestor(path));
 		uint64 own;
 		uint64 needed = sum_parts(parts, path, &own);
-		uint64 freed = own - Min(own, EMPTY_DATA_BYTES + wal_segment_size);
 
 		if (may_compress(path))
 			continue;
 		lacking = Max(lacking, needed - Min(needed, available));
-		is_tight |= freed > 0 && available < needed + needed / 10;
-		fits_in_place &= needed - Min(needed, freed) <= available;
+		fits_in_place &= needed - Min(needed, freed_by_discarding(own)) <= available;
 	}
 	pg_atomic_write_u64(&physical_board->clone_lacks_bytes, lacking);
-	pg_atomic_write_u32(&physical_board->clone_needs_room, is_tight && fits_in_place);
+	pg_atomic_write_u32(&physical_board->clone_needs_room, lacking > 0 && fits_in_place);
 	return lacking == 0;
+}
+
+const char *disk_find_filled(const List *parts)
+{
+	ListCell *cell;
+
+	foreach (cell, parts)
+		if (disk_room(((const ClonePart *) lfirst(cell))->path) < (uint64) wal_segment_size)
+			return ((const ClonePart *) lfirst(cell))->path;
+	return NULL;
+}
+
+void disk_report_filled(const List *parts, const char *path)
+{
+	uint64 own;
+
+	(void) sum_parts(parts, path, &own);
+	pg_atomic_write_u64(&physical_board->clone_lacks_bytes, wal_segment_size);
+	pg_atomic_write_u32(&physical_board->clone_needs_room, freed_by_discarding(own) > 0);
 }

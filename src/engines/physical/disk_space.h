@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "access/xlogdefs.h"
+#include "nodes/pg_list.h"
 
 /* Returns the maximum if that cannot be told. */
 extern uint64 disk_room(const char *path);
@@ -18,7 +19,9 @@ extern void disk_watch(void);
 extern uint64 disk_lacks_wal_bytes(void);
 /* Unless there is enough space, removes the WAL that neither a slot nor a recovery from "redo" needs. */
 extern void disk_free_wal(XLogRecPtr redo);
-/* On the primary, fails if the archive's backlog has used up the space. */
+/* Whether this is the primary, and the archive's backlog has used up the space. */
+extern bool disk_refuses_writes(void);
+/* Fails in that case. */
 extern void disk_check_write(void);
 
 /* A part of a clone, and the directory that would receive it. */
@@ -31,5 +34,11 @@ typedef struct ClonePart
 
 /* In the job that clones: returns whether the parts fit, and tells the steward. */
 extern bool disk_has_room_for_clone(const List *parts);
+/*
+ * A copy also needs room for the WAL that is written meanwhile, which is not known beforehand.  After it has failed, the first of these
+ * returns a directory that it has filled, or NULL.  The second tells the steward, once the copy has been removed.
+ */
+extern const char *disk_find_filled(const List *parts);
+extern void disk_report_filled(const List *parts, const char *path);
 
 #endif /* PAXOSKV_ENGINES_PHYSICAL_DISK_SPACE_H */

@@ -10,12 +10,14 @@
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogreader.h"
+#include "access/xlogrecovery.h"
 #include "access/xlogutils.h"
 #include "catalog/pg_control.h"
 #include "storage/fd.h"
 #include "storage/shmem.h"
 
 #include "engines/physical/local_wal.h"
+#include "engines/physical/node_file.h"
 
 /* ---------------------------------------------------------------- reading */
 
@@ -77,6 +79,21 @@ ControlFileData *local_wal_control_file(void)
 	if (!is_found)
 		elog(FATAL, "could not find pg_control in shared memory");
 	return file;
+}
+
+/*
+ * The fields for a backup's label do not show this, because the end of any base backup that began at the same checkpoint resets them.  A
+ * rewind begins only when the node's floor has covered its acknowledgments, and "excused" is that floor.
+ */
+bool local_wal_is_rewind_unfinished(void)
+{
+	static const volatile ControlFileData *file = NULL;
+
+	if (node_file->excused.timeline == 0 || position_is_before(node_file->excused, node_file->acknowledged))
+		return false;
+	if (file == NULL)
+		file = local_wal_control_file();
+	return GetXLogReplayRecPtr(NULL) < file->minRecoveryPoint;
 }
 
 static void check_no_crash_recovery(void)

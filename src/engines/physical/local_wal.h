@@ -13,6 +13,8 @@
 
 /* The server's own copy of pg_control, in shared memory. */
 extern ControlFileData *local_wal_control_file(void);
+/* On a standby; see is_rewind_unfinished in struct steward_facts. */
+extern bool local_wal_is_rewind_unfinished(void);
 /* Whenever shared memory is created: gives a former primary the minimum recovery point that a standby would have. */
 extern void local_wal_set_recovery_point(void);
 /*

@@ -85,14 +85,10 @@ static enum login_outcome classify(const Link *link)
 	return link->has_answered ? LOGIN_FAILED : LOGIN_UNANSWERED;
 }
 
-static const char *choose_hint(const Target *target, const Link *link, enum login_purpose purpose)
+static const char *choose_hint(const Target *target, const Link *link)
 {
 	if (link->is_full)
-		return purpose == LOGIN_TO_STREAM
-				   ? psprintf("End unused replication connections on node %u, or increase max_wal_senders.",
-							  target->node_id)
-				   : psprintf("Close idle sessions on node %u, or increase max_connections.",
-							  target->node_id);
+		return psprintf("Close idle sessions on node %u, or increase max_connections.", target->node_id);
 	if (link->hint != NULL)
 		return link->hint;
 	if (link->has_answered)
@@ -113,10 +109,13 @@ static bool log_in(const struct control *control, const Target *target, enum log
 	if (dial_probe(&link, &control->config, target->node_id, target->address,
 				   purpose == LOGIN_TO_STREAM ? NULL : database, others))
 		return true;
+	/* A primary takes the members' senders back from other clients.  The next login has to pass the same rule of pg_hba.conf. */
+	if (link.is_full && purpose == LOGIN_TO_STREAM)
+		return true;
 	result->outcome = classify(&link);
 	result->purpose = purpose;
 	strlcpy(result->reason, link.failure, sizeof(result->reason));
-	strlcpy(result->hint, choose_hint(target, &link, purpose), sizeof(result->hint));
+	strlcpy(result->hint, choose_hint(target, &link), sizeof(result->hint));
 	return false;
 }
 

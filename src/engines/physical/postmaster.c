@@ -165,6 +165,9 @@ static void execute_again(long pause_ms)
 
 	(void) sigfillset(&all);
 	(void) sigprocmask(SIG_SETMASK, &all, NULL);
+	if (!is_stopped && disk_has_less_than(".", RESTART_DISK_BYTES, 1))
+		write_stderr(
+			"paxoskv will restart the server once the disk of its data directory has some free space\n");
 	while (!is_stopped && pause_unless_stopped(pause_ms) && disk_has_less_than(".", RESTART_DISK_BYTES, 1))
 		pause_ms = FAILURE_PAUSE_MS;
 	if (is_stopped)

@@ -22,6 +22,7 @@
 #include "pg_compat.h"
 #include "engines/physical/board.h"
 #include "engines/physical/decoding.h"
+#include "engines/physical/local_wal.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/receiver.h"
 #include "engines/physical/senders.h"
@@ -394,7 +395,10 @@ static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 	{
 		XLogRecPtr flushed = get_lsn(bytes + FLUSHED_OFFSET);
 
-		if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)
+		/* U41: the node's vote would not cover this WAL.  The primary ignores a standby that has flushed nothing. */
+		if (local_wal_is_rewind_unfinished())
+			memset(message + HEADER_BYTES + FLUSHED_OFFSET, 0, sizeof(XLogRecPtr));
+		else if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)
 			node_file_note((struct wal_position){connection.start.timeline, flushed});
 		SpinLockAcquire(&board->mutex);
 		if (board->pings_asked > connection.ping)
@@ -507,7 +511,7 @@ bool receiver_describe(struct steward_facts *facts)
 	facts->received.lsn = GetWalRcvFlushRecPtr(NULL, &facts->received.timeline);
 	/* A slow or full disk here is no reason to blame the primary. */
 	facts->received_ms =
-		(copy.procno != NO_PROC && shmem_wait_event_of(copy.procno) >> 24 == PG_WAIT_IO >> 24) ||
+		(copy.procno != NO_PROC && wait_is_of_class(shmem_wait_event_of(copy.procno), PG_WAIT_IO)) ||
 				pg_atomic_read_u32(&physical_board->is_disk_full) != 0
 			? facts->now_ms
 			: copy.received_ms;

@@ -495,15 +495,15 @@ static bool measure_source(const struct control *control, const char *directory,
 	return true;
 }
 
-/* U40: each attempt costs the primary a checkpoint, and would fill this node's disk.  This also returns false if the primary does not answer. */
-static bool has_room_for_clone(const struct control *control, List *tablespaces)
+/* Returns a list of ClonePart, or NIL if the primary does not answer. */
+static List *measure_clone(const struct control *control, List *tablespaces)
 {
 	List *parts;
 	uint64 bytes;
 	ListCell *cell;
 
 	if (!measure_source(control, "base", &bytes))
-		return false;
+		return NIL;
 	parts = list_make2(make_part("base", "base", bytes),
 					   make_part(XLOGDIR, XLOGDIR, 2 * (uint64) wal_segment_size));
 	foreach (cell, tablespaces)
@@ -513,10 +513,10 @@ static bool has_room_for_clone(const struct control *control, List *tablespaces)
 		if (!measure_source(
 				control, psprintf(TABLESPACES "/%u/%s", atooid(lfirst(cell)), TABLESPACE_VERSION_DIRECTORY),
 				&bytes))
-			return false;
+			return NIL;
 		parts = lappend(parts, make_part(location, file_join(location, TABLESPACE_VERSION_DIRECTORY), bytes));
 	}
-	return disk_has_room_for_clone(parts);
+	return parts;
 }
 
 /* pg_control goes first, because it marks a clone as complete. */
@@ -563,12 +563,27 @@ static bool choose_slot(const struct control *control, List **words)
 	return true;
 }
 
+/* U36: the copy has whatever damage the primary knows of, so this node's prober has to test that place too. */
+static void stage_storage_fault(const struct control *control)
+{
+	List *values;
+	FILE *file;
+
+	if (!tunnel_query(control, "SELECT pg_read_file('" STORAGE_FAULT_FILE "', 0, 8192, true)", &values) ||
+		linitial(values) == NULL || (file = AllocateFile(STAGE "/" STORAGE_FAULT_FILE, "w")) == NULL)
+		return;
+	(void) fputs(linitial(values), file);
+	(void) FreeFile(file);
+}
+
 /* A page with a bad checksum on the primary is no reason to leave the cluster without a standby. */
 bool rejoin_stage_clone(const struct control *control)
 {
 	List *words = list_make5("pg_basebackup", "--dbname=" TUNNEL_CONNINFO, "--pgdata=" STAGE,
 							 "--checkpoint=fast", psprintf("--waldir=%s/" WAL_STAGE, DataDir));
+	const char *filled;
 	List *tablespaces;
+	List *parts;
 	ListCell *cell;
 
 	remove_clone();
@@ -577,11 +592,19 @@ bool rejoin_stage_clone(const struct control *control)
 	file_make_directory(CLONE_LINKS);
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));
-	if (!has_room_for_clone(control, tablespaces))
+	/* U40: each attempt costs the primary a checkpoint, and would fill this node's disk. */
+	if ((parts = measure_clone(control, tablespaces)) == NIL || !disk_has_room_for_clone(parts))
 		return false;
-	if (tunnel_run(control, list_concat(words, list_make2("--no-manifest", "--no-verify-checksums"))))
+	if (tunnel_run(control,
+				   list_concat(words, list_make3("--no-manifest", "--no-verify-checksums", "--no-clean"))))
+	{
+		stage_storage_fault(control);
 		return true;
+	}
+	filled = disk_find_filled(parts);
 	remove_clone();
+	if (filled != NULL)
+		disk_report_filled(parts, filled);
 	return false;
 }
 
@@ -622,6 +645,7 @@ static RejoinPhase take_step(void)
 			return make_room_for_clone();
 		case REJOIN_MOVING:
 			unstage_data();
+			file_move(STAGE "/" STORAGE_FAULT_FILE, STORAGE_FAULT_FILE);
 			file_move(STAGE "/" BACKUP_LABEL_FILE, BACKUP_LABEL_FILE);
 			sync_directories();
 			file_move(STAGE "/" XLOG_CONTROL_FILE, XLOG_CONTROL_FILE);

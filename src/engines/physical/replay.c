@@ -19,6 +19,7 @@
 #include "replication/walsender.h"
 #include "storage/procarray.h"
 #include "storage/sinvaladt.h"
+#include "storage/standby.h"
 #include "utils/wait_event.h"
 
 #include "pg_compat.h"
@@ -60,8 +61,33 @@ static void note_startup_process(void)
 		next_startup();
 }
 
+static void (*next_redo[RM_N_BUILTIN_IDS])(XLogReaderState *record);
+
+/* Canceling the readers ends one conflict, but those that retry are back for the next record.  So replay then does not wait at all. */
+static void redo_without_delay(XLogReaderState *record)
+{
+	int streaming_delay = max_standby_streaming_delay;
+	int archive_delay = max_standby_archive_delay;
+
+	if (pg_atomic_read_u32(&physical_board->is_replay_awaited) == 0 &&
+		pg_atomic_read_u32(&physical_board->is_replay_late) == 0)
+	{
+		next_redo[XLogRecGetRmid(record)](record);
+		return;
+	}
+	max_standby_streaming_delay = max_standby_archive_delay = 0;
+	next_redo[XLogRecGetRmid(record)](record);
+	max_standby_streaming_delay = streaming_delay;
+	max_standby_archive_delay = archive_delay;
+}
+
 void replay_install(void)
 {
+	for (int i = 0; i < RM_N_BUILTIN_IDS; i++)
+	{
+		next_redo[i] = RmgrTable[i].rm_redo;
+		RmgrTable[i].rm_redo = redo_without_delay;
+	}
 	next_startup = RmgrTable[RM_XACT_ID].rm_startup;
 	RmgrTable[RM_XACT_ID].rm_startup = note_startup_process;
 }
@@ -73,24 +99,19 @@ static uint32 wait_event(void)
 	return procno != NO_PROC && RecoveryInProgress() ? shmem_wait_event_of(procno) : 0;
 }
 
-static bool is_of_class(uint32 event, uint32 class)
-{
-	return event >> 24 == class >> 24;
-}
-
 static bool is_conflict(uint32 event)
 {
 	return event == WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
-		   event == WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE || is_of_class(event, PG_WAIT_LOCK) ||
-		   is_of_class(event, PG_WAIT_BUFFERPIN);
+		   event == WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE || wait_is_of_class(event, PG_WAIT_LOCK) ||
+		   wait_is_of_class(event, PG_WAIT_BUFFERPIN);
 }
 
 /* Any wait may be for a client, unless it is known to be for a disk or for another process's I/O, for WAL, for the checkpointer or for the operator. */
 static bool may_wait_for_client(uint32 event)
 {
-	return event != 0 && !is_of_class(event, PG_WAIT_IO) && !is_of_class(event, PG_WAIT_ACTIVITY) &&
-		   !is_of_class(event, PG_WAIT_TIMEOUT) && !is_of_class(event, PG_WAIT_EXTENSION) &&
-		   !is_of_class(event, PG_WAIT_LWLOCK) && event != WAIT_EVENT_BUFFER_IO &&
+	return event != 0 && !wait_is_of_class(event, PG_WAIT_IO) && !wait_is_of_class(event, PG_WAIT_ACTIVITY) &&
+		   !wait_is_of_class(event, PG_WAIT_TIMEOUT) && !wait_is_of_class(event, PG_WAIT_EXTENSION) &&
+		   !wait_is_of_class(event, PG_WAIT_LWLOCK) && event != WAIT_EVENT_BUFFER_IO &&
 		   event != WAIT_EVENT_CHECKPOINT_START && event != WAIT_EVENT_CHECKPOINT_DONE &&
 		   event != WAIT_EVENT_RECOVERY_PAUSE;
 }
@@ -227,19 +248,20 @@ static void measure_backlog(const struct control *control)
 	static Sample last;
 	static uint64 moved_ms = 0;
 	VitalsBoard *board = &paxos_shared->state.vitals;
-	int primary = control_place(control, control->primary_id);
 	int own = control_place(control, (uint32) paxoskv_node_id);
 	Sample now = take_sample();
-	XLogRecPtr end = Max(now.stored, primary >= 0 ? control->nodes[primary].report.position.lsn : 0);
+	XLogRecPtr end = Max(now.stored, control_primary_lsn(control));
 	uint64 backlog_ms = (uint64) (update_cost(&last, &now) * (double) (end - now.replayed));
+	bool is_late = own >= 0 && (control->next_voters.places >> own & 1) != 0 &&
+				   paxoskv_max_replay_backlog > 0 && backlog_ms >= (uint64) paxoskv_max_replay_backlog / 2;
 
 	if (now.replayed != last.replayed || now.replayed == now.stored || now.is_held)
 		moved_ms = now.ms;
 	last = now;
 	pg_atomic_write_u64(&board->backlog_ms, now.replayed != InvalidXLogRecPtr ? backlog_ms : 0);
 	pg_atomic_write_u64(&board->stall_ms, now.ms >= moved_ms + STALL_MS ? now.ms - moved_ms : 0);
-	if (now.is_held && own >= 0 && (control->next_voters.places >> own & 1) != 0 &&
-		paxoskv_max_replay_backlog > 0 && backlog_ms >= (uint64) paxoskv_max_replay_backlog / 2)
+	pg_atomic_write_u32(&physical_board->is_replay_late, is_late);
+	if (is_late && now.is_held)
 		(void) replay_clear_way(false);
 }
 

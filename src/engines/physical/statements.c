@@ -24,6 +24,7 @@
 
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
+#include "engines/physical/database_copies.h"
 #include "engines/physical/disk_space.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/statements.h"
@@ -248,7 +249,9 @@ void physical_run_utility(Utility *utility, RunStatement next, void *argument)
 		physical_finish_prepared(next, argument);
 		return;
 	}
-	if (is_subject_to_gate() && takes_space(statement))
+	if (IsA(statement, CreatedbStmt))
+		utility->statement = database_copies_choose_strategy(utility->statement);
+	if (disk_refuses_writes() && is_subject_to_gate() && takes_space(statement))
 		disk_check_write();
 	if (is_subject_to_gate() && (copy != NULL || changes_data(statement)))
 	{
@@ -297,6 +300,14 @@ static void check_function(Oid function)
 	pfree(name);
 }
 
+static bool writes_large_object(const char *name)
+{
+	return strstr(" be_lo_creat be_lo_create be_lo_from_bytea be_lo_import be_lo_import_with_oid be_lo_put "
+				  "be_lowrite "
+				  "be_lo_truncate be_lo_truncate64 be_lo_unlink ",
+				  psprintf(" %s ", name)) != NULL;
+}
+
 /* Advisory locks and large objects need no table, and with the fast path not even a statement. */
 static void check_builtin(Oid function)
 {
@@ -309,6 +320,8 @@ static void check_builtin(Oid function)
 		return;
 	is_application = true;
 	pass_gate(NULL);
+	if (disk_refuses_writes() && writes_large_object(name))
+		disk_check_write();
 	if (is_lock && RecoveryInProgress())
 		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 						errmsg("cannot take an advisory lock on a standby"),

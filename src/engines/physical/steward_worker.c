@@ -24,6 +24,7 @@
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
 #include "engines/physical/disk_space.h"
+#include "engines/physical/local_wal.h"
 #include "engines/physical/member_guard.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
@@ -144,6 +145,7 @@ static void describe_standby(StewardWorker *worker)
 	bool is_parked = receiver_describe(facts);
 
 	facts->position.lsn = GetXLogReplayRecPtr(&facts->position.timeline);
+	facts->is_rewind_unfinished = local_wal_is_rewind_unfinished();
 	facts->received = position_max(facts->received, facts->position);
 	/* PostgreSQL launches no receiver while replay has a backlog, which is no reason to blame the primary. */
 	if (!position_equals(facts->position, worker->position))
@@ -300,7 +302,7 @@ static void stop_clone(StewardWorker *worker)
 	node_file->cannot_rewind &= worker->facts.needs_room;
 	if (lacking != 0)
 	{
-		const char *trouble = psprintf("This node needs another " UINT64_FORMAT
+		const char *trouble = psprintf("This node needs at least another " UINT64_FORMAT
 									   " MB of free disk space to clone the primary.%s",
 									   (lacking >> 20) + 1,
 									   pg_atomic_read_u32(&physical_board->clone_needs_room) != 0
@@ -558,6 +560,12 @@ static bool may_exit(StewardWorker *worker)
 	return RecoveryInProgress() || senders_prepare_shutdown();
 }
 
+static bool is_before_fork(const StewardWorker *worker)
+{
+	return worker->steward.state == STEWARD_FOLLOWING &&
+		   worker->facts.position.timeline != worker->steward.term;
+}
+
 /*
  * Relays cannot go on until their node has replayed the fork.  Replay may be waiting for the rest of a long record that the new timeline has
  * overwritten, and would notice only when the new WAL has come that far.  After a restart, it reads the new timeline's segment.
@@ -605,6 +613,8 @@ static bool take_step(StewardWorker *worker, const struct control *control, bool
 	primary_unlock_lease();
 	act(worker, action);
 	pg_atomic_write_u32(&physical_board->is_cloning, worker->steward.state == STEWARD_CLONING);
+	pg_atomic_write_u32(&physical_board->is_replay_awaited,
+						worker->steward.state == STEWARD_FENCING || is_before_fork(worker));
 	if (has_command)
 		(void) physical_post(MAILBOX_STEWARD, &command);
 	publish_term(worker, heard_ms);
@@ -636,7 +646,7 @@ static long take_turn(void *state, bool has_new_settings)
 	explain_wait(worker);
 	end_hold_in_time(worker);
 	is_settling = boot_clock_ms() < Max(steward->entered_ms, steward->term_ms) + worker->facts.timeout_ms;
-	if (steward->state == STEWARD_FOLLOWING && worker->facts.position.timeline != steward->term)
+	if (is_before_fork(worker))
 		help_past_fork(worker);
 	/* A sender ignores acknowledgments until it has caught up, and may then have nothing more to send. */
 	if (steward->state == STEWARD_FOLLOWING && worker->facts.is_streaming && is_settling)

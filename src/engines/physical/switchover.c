@@ -31,6 +31,7 @@
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
+#include "store/shared/storage_faults.h"
 #include "store/shared/workers.h"
 
 /* In units of paxoskv.commit_timeout: how long a transfer waits for open transactions, and for its successor. */
@@ -121,7 +122,11 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 			best = node_id;
 	}
 	/* U35: unlike a resignation, a transfer ensures that the node which the others can follow wins. */
-	if (succession_is_unwanted(facts->node_id) || access_is_primary_closed(control, facts->live))
+	if (succession_is_unwanted(facts->node_id) || access_is_primary_closed(control, facts->live, best))
+		return (struct control_transfer){best, CAUSE_LEAVING};
+	/* U36: a damaged standby does not count as ready, so the primary would not resign.  It can follow the successor all the same. */
+	if (facts->is_unfit && storage_is_only_damaged() &&
+		voters_have_majority(control->next_voters, facts->senders))
 		return (struct control_transfer){best, CAUSE_LEAVING};
 	if (has_proven_stable(facts, best) && heeds_preferences && outranks(best, facts->node_id))
 		return (struct control_transfer){best, CAUSE_PREFERENCE};
@@ -293,12 +298,6 @@ static bool submit(struct control **control, uint64 term, uint32 successor)
 }
 
 /* U1: after a restart, the control state can be outdated until it includes a report that this server has made since. */
-static bool is_stale(const struct control *control)
-{
-	return !control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id),
-								  physical_board->life);
-}
-
 /* A node that has only just joined the term needs a moment to report that it is ready. */
 static struct control *check_transfer(uint32 node_id)
 {
@@ -311,8 +310,8 @@ static struct control *check_transfer(uint32 node_id)
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
 	do
-		obstacle = is_stale(control)          ? "This node has not caught up with the log."
-				   : !control->is_established ? "The cluster has no primary at the moment."
+		obstacle = !physical_is_current(control) ? "This node has not caught up with the log."
+				   : !control->is_established    ? "The cluster has no primary at the moment."
 				   : control->transfer.successor != 0 && control->transfer.successor != node_id
 					   ? "A transfer to another node is under way."
 					   : find_obstacle(control, physical_live_places(control), node_id);

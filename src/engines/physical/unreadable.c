@@ -17,6 +17,7 @@
 #include "utils/timestamp.h"
 
 #include "engines/physical/data_files.h"
+#include "engines/physical/tablespaces.h"
 #include "engines/physical/unreadable.h"
 #include "store/shared/clock.h"
 
@@ -39,12 +40,14 @@ bool unreadable_is_foreign(const char *path)
 		   (strchr(path, '/') == NULL && stat(path, &status) == 0 && S_ISREG(status.st_mode));
 }
 
-/* A base backup skips these too, except for the databases' directories, which could take long to search. */
-static bool is_skipped(const char *name)
+/* A base backup skips these too, except for the files of relations, which are too many to test, and which the server has made itself. */
+static bool is_skipped(const struct dirent *entry)
 {
+	const char *name = entry->d_name;
+
 	return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, XLOGDIR) == 0 ||
 		   strncmp(name, PG_TEMP_FILE_PREFIX, strlen(PG_TEMP_FILE_PREFIX)) == 0 ||
-		   data_files_is_relation(name);
+		   (entry->d_type != DT_DIR && data_files_is_relation(name));
 }
 
 /* Returns the first file that cannot be read, or NULL.  Files can vanish at any time. */
@@ -57,13 +60,15 @@ static char *search(const char *path)
 		return errno == EACCES ? pstrdup(path) : NULL;
 	for (struct dirent *entry; found == NULL && (entry = readdir(directory)) != NULL;)
 	{
-		char *child = strcmp(path, ".") == 0 ? pstrdup(entry->d_name) : file_join(path, entry->d_name);
+		bool is_tablespace = strcmp(path, TABLESPACES) == 0 && entry->d_name[0] != '.';
 		struct stat status;
+		char *child;
 
-		if (strcmp(path, "pg_tblspc") == 0 && entry->d_name[0] != '.')
-			found = search(file_join(child, TABLESPACE_VERSION_DIRECTORY));
-		else if (is_skipped(entry->d_name))
+		if (!is_tablespace && is_skipped(entry))
 			continue;
+		child = strcmp(path, ".") == 0 ? pstrdup(entry->d_name) : file_join(path, entry->d_name);
+		if (is_tablespace)
+			found = search(file_join(child, TABLESPACE_VERSION_DIRECTORY));
 		else if (lstat(child, &status) != 0)
 			found = errno == EACCES ? child : NULL;
 		else if (S_ISDIR(status.st_mode))

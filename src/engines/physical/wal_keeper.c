@@ -80,13 +80,6 @@ static uint64 retention_limit(uint64 retained)
 	return Min(slot_limit(), disk_room(XLOGDIR) / DISK_SHARE_DIVISOR + retained / DISK_SHARE_DIVISOR);
 }
 
-/* U1: until then, it does not know what the members and the archive need. */
-static bool is_current(const struct control *control)
-{
-	return control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id),
-								 physical_board->life);
-}
-
 /*
  * U38: returns the position up to which WAL may be given up as far as the archive is concerned.  A node that is down can clone, but a gap in
  * the archive is for good.  So a standby gives up unarchived WAL only when its disk is nearly full, and only if the primary has written
@@ -111,8 +104,9 @@ static void advance_slot(WalKeeper *keeper, XLogRecPtr own_redo)
 	XLogRecPtr kept = MyReplicationSlot->data.restart_lsn;
 	XLogRecPtr wanted = Max(kept, Min(control_keep_lsn(control), own_redo));
 	uint64 limit = retention_limit(end > kept ? end - kept : 0);
-	XLogRecPtr given_up = is_current(control) ? Min(end - Min(end, limit), archive_floor(control, kept, end))
-											  : end - Min(end, slot_limit());
+	XLogRecPtr given_up = physical_is_current(control)
+							  ? Min(end - Min(end, limit), archive_floor(control, kept, end))
+							  : end - Min(end, slot_limit());
 
 	pg_atomic_write_u64(&paxos_shared->state.vitals.wal_limit, limit);
 	if (given_up > wanted)
@@ -162,7 +156,7 @@ static void free_wal_for_recovery(void)
 	XLogRecPtr redo;
 
 	GetOldestRestartPoint(&redo, &timeline);
-	if (is_current(control) && !file_exists(BACKUP_LABEL_FILE) &&
+	if (physical_is_current(control) && !file_exists(BACKUP_LABEL_FILE) &&
 		(slots == NIL || (list_length(slots) == 1 && strcmp(linitial(slots), SLOT_NAME) == 0)))
 		disk_free_wal(Min(redo, control_keep_lsn(control)));
 }

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Moving qw(ask);
+use PaxosKV::Health;
 use PaxosKV::Physical;
 use PaxosKV::Wire ();
 use PostgreSQL::Test::Utils;
@@ -132,6 +133,8 @@ for my $holder ('another standby', 'the former primary')
 	unlink "$files/outage";
 	$cluster->start($other);
 	is($cluster->primary, $clone, 'a fresh clone becomes the primary during an outage of the archive');
+	comes_to_report($cluster, $clone, "degraded $clone archiving .*supplied segment $segments[0]", '... says what it is waiting for')
+	  if $holder =~ /former/;
 	$cluster->start($old) if $holder =~ /former/;
 	ok(await_archived($_), "... and archives an earlier segment from $holder") for @segments;
 	$cluster->start($old) if $holder !~ /former/;

@@ -61,6 +61,25 @@ sleep 33;
 is_reported(1, 'it keeps finding the fault after a restart, although no query reads that page');
 like($cluster->try($primary, "SET paxoskv.commit_timeout = '1s'; SELECT paxos_transfer_primary(1)")->{err}, qr/cannot become the primary/, '... and is no successor');
 
+{
+	my ($second, $third) = ($primary, grep { $_ != 1 } $cluster->standbys);
+	$cluster->query($second, "CREATE TABLE $_ AS TABLE orders; VACUUM FREEZE $_", database => 'shop') for qw(items notes);
+	my @repairs = damage($second, 'items');
+	is($primary = $cluster->primary(not => $second), $third, 'a second damaged node hands over to the last good one');
+	unshift @repairs, damage($third, 'notes');
+	wait_until_confirmed($third);
+	$cluster->rejoins(1);
+	$cluster->permit_replacing(1);
+	$cluster->wait_for_log(1, qr/has replaced the data directory/);
+	$cluster->settle;
+	comes_to_report($cluster, 1, '\w+ 1 data_disk', "a clone of a damaged primary knows of that node's fault");
+	for my $id ($third, $second)
+	{
+		shift(@repairs)->();
+		$cluster->wait_for('the repair to be noticed', sub { !-e fault_file($id) });
+	}
+}
+
 $cluster->permit_replacing(1);
 comes_to_be_healthy($cluster, $primary, 'the remedy works');
 is(in_shop(1, $count)->{out}, 30000, '... and the node has the rows again');
@@ -82,6 +101,23 @@ wait_until_confirmed(1);
 $cluster->change('DROP DATABASE shop');
 $cluster->wait_for('the fault to be forgotten', sub { !-e fault_file(1) });
 comes_to_be_healthy($cluster, $primary, 'a fault ends with its database');
+
+# ---------------------------------------------------------------- a database that cannot be opened
+
+for my $part ('/1259', '')
+{
+	$cluster->change('CREATE DATABASE shop; CHECKPOINT');
+	my $id = $primary;
+	my $path = $cluster->node($id)->data_dir . '/base/' . $cluster->query($id, "SELECT oid FROM pg_database WHERE datname = 'shop'") . $part;
+	rename $path, $cluster->node($id)->basedir . '/unmounted' . length $part or die "could not move $path: $!";
+	isnt(in_shop($id, 'SELECT 1')->{state}, '00000', 'a database on the primary has lost ' . ($part ? 'a catalog' : 'its directory'));
+	$primary = $cluster->primary(not => $id);
+	is(in_shop($primary, 'SELECT 1')->{out}, 1, '... so another node takes over');
+	$cluster->permit_replacing($id);
+	$cluster->wait_for('the clone', sub { in_shop($id, 'SELECT 1')->{ok} });
+	comes_to_be_healthy($cluster, $primary, '... and a clone repairs it');
+	$cluster->change('DROP DATABASE shop');
+}
 
 # ---------------------------------------------------------------- on all nodes
 

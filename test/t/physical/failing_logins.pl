@@ -93,7 +93,37 @@ follow_remedies($primary);
 comes_to_be_healthy($cluster, $primary);
 $cluster->set_hba($_, @manual) for $cluster->ids;
 
+# A path in the data directory stands for a package that one machine lacks.
+my $library = $cluster->query($primary, "SELECT setting || '/plpgsql.so' FROM pg_config WHERE name = 'PKGLIBDIR'");
+symlink $library, $cluster->node($_)->data_dir . '/pgsql_tmp_addon.so' for $primary, $good;
+$cluster->change("ALTER DATABASE shop SET session_preload_libraries = './pgsql_tmp_addon.so'");
+$cluster->set_hba($bad, @manual);
+comes_to_report($cluster, $primary, "degraded $bad login .*to relay sessions.*addon", 'a database that needs a library which one node lacks');
+$cluster->change('ALTER DATABASE shop RESET session_preload_libraries');
+comes_to_be_healthy($cluster, $primary);
+
 # ---------------------------------------------------------------- a primary that admits nobody
+
+{
+	my $former = $primary;
+	$cluster->node($former)->append_conf('postgresql.conf', "session_preload_libraries = 'misspelled'");
+	$cluster->query($former, 'SELECT pg_reload_conf()');
+	$primary = $cluster->primary(not => $former);
+	ok($primary, 'a primary that can start no session hands over');
+	$cluster->node($former)->append_conf('postgresql.conf', "session_preload_libraries = ''");
+	$cluster->wait_for('the repair', sub { kill 'HUP', ($cluster->pids($former))[0]; $cluster->try($former, 'SELECT 1')->{ok} });
+	comes_to_be_healthy($cluster, $primary);
+
+	($former, my $restarted) = ($primary, $cluster->standbys);
+	$cluster->set_hba($former, @template);
+	$cluster->stop($restarted);
+	$cluster->node($restarted)->launch;
+	$primary = $cluster->primary(not => $former);
+	ok($primary, 'so does one that rejects the others, even if one of them has lost its stream');
+	$cluster->set_hba($former, @manual);
+	comes_to_be_healthy($cluster, $primary);
+	($good, $bad) = $cluster->standbys;
+}
 
 my $session = $cluster->wire($good, database => 'shop');
 is(ask($session, 'CREATE TABLE orders (n int)'), 'CREATE TABLE', 'a session is relayed');

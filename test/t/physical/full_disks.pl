@@ -16,7 +16,7 @@ my $archive = PostgreSQL::Test::Utils::tempdir();
 my %disks = map { $_ => PaxosKV::Disk->new(5 + $_)->path } 1 .. 3;
 my $cluster = PaxosKV::Physical->new(
 	nodes => 3,
-	conf => "wal_level = replica\nmax_wal_size = '48MB'\narchive_mode = on\narchive_command = 'test ! -e $archive/outage && touch $archive/%f'\n",
+	conf => "allow_in_place_tablespaces = on\nwal_level = replica\nmax_wal_size = '48MB'\narchive_mode = on\narchive_command = 'test ! -e $archive/outage && touch $archive/%f'\n",
 	prepare => sub {
 		for my $id (keys %disks)
 		{
@@ -41,12 +41,40 @@ subtest 'temporary files' => sub {
 	is(ask($report, 'SELECT count(*) FROM (SELECT repeat(g::text, 200) FROM generate_series(1, 3000000) AS g ORDER BY 1) AS s'),
 		'53100', 'a query that fills the disk fails');
 	# A series of such queries can keep the disk full for longer than the primary would otherwise tolerate.
-	my $file = $cluster->node(1)->data_dir . "/base/pgsql_tmp/pgsql_tmp1.0";
+	$cluster->query(1, "CREATE TABLESPACE scratch LOCATION ''");
+	my $directory = (glob $cluster->node(1)->data_dir . '/pg_tblspc/*/PG_*')[0] . '/pgsql_tmp';
+	mkdir $directory or die "mkdir: $!";
+	my $file = "$directory/pgsql_tmp1.0";
 	leave_free(1, 8, $file);
 	sleep 5;
 	unlink $file;
 	is(count_in_log(1, qr/ending this node's term/), 0, '... and the primary stays');
 	is(ask($report, 'INSERT INTO t VALUES (1)'), 'INSERT 0 1', '... as does the session');
+};
+
+subtest 'a table that fills the disk' => sub {
+	leave_free($_, $_ == 1 ? 180 : 170) for $cluster->ids;
+	my $rows = "SELECT repeat('x', 700) FROM generate_series(1, 40000) AS g WHERE g % 100 <> 0 OR pg_sleep(0.04) IS NOT NULL";
+	is(ask($cluster->wire(3), "CREATE TABLE runaway WITH (fillfactor = 10) AS $rows"), '57014', 'is canceled');
+	$cluster->is_everywhere("SELECT to_regclass('runaway')", '', '... and rolled back on all nodes');
+	is(count_in_log($_, qr/could not extend file/), 0, "... before it has stopped replay on node $_, which has less room") for 2, 3;
+	unlink map { "$_/filler" } values %disks;
+};
+
+subtest 'archive_timeout' => sub {
+	my $segment = sub { $cluster->query(1, 'SELECT pg_walfile_name(pg_current_wal_insert_lsn())') };
+	append_to_file("$archive/outage", '');
+	$cluster->query(1, "ALTER SYSTEM SET archive_timeout = '2s'; SELECT pg_reload_conf()");
+	comes_to_report($cluster, 2, 'degraded 1 archiving', 'an outage shows on an idle cluster');
+	sleep 1;
+	my $last = $segment->();
+	sleep 3;
+	is($segment->(), $last, '... which then ends no more segments');
+	unlink "$archive/outage";
+	# This also wakes the archiver.
+	$cluster->query(1, 'SELECT pg_reload_conf()');
+	ok($cluster->wait_for('a new segment', sub { $segment->() ne $last }), '... until the archive works again');
+	$cluster->query(1, 'ALTER SYSTEM RESET archive_timeout; SELECT pg_reload_conf()');
 };
 
 subtest 'an outage of the archive' => sub {
@@ -55,8 +83,14 @@ subtest 'an outage of the archive' => sub {
 	append_to_file("$archive/outage", '');
 	$write->() for 1, 2;
 	comes_to_report($cluster, 2, 'degraded 1 archiving .*refuse writes in about \d+ (s|minutes)', 'is announced with the time that is left');
-	$cluster->wait_for('a refusal', sub { !$write->() });
+	is($cluster->try(1, 'INSERT INTO t SELECT length(pg_switch_wal()::text || pg_sleep(0.5)) FROM generate_series(1, 40)')->{state},
+		'57014', 'a statement that goes on writing is canceled');
 	is(ask($writer, 'INSERT INTO t VALUES (2)'), '53100', 'writes are refused before the disk is full');
+	is(ask($writer, 'SELECT lo_creat(-1)'), '53100', '... also those of large objects');
+	my $n_refusals = count_in_log(1, qr/cannot write while/);
+	$cluster->query(1, 'ALTER SYSTEM SET autovacuum = on; ALTER SYSTEM SET autovacuum_naptime = 1; SELECT pg_reload_conf()');
+	ok($cluster->wait_for('a refusal', sub { count_in_log(1, qr/cannot write while/) > $n_refusals }), '... and of autovacuum');
+	$cluster->query(1, 'ALTER SYSTEM RESET autovacuum; ALTER SYSTEM RESET autovacuum_naptime; SELECT pg_reload_conf()');
 	is(ask($writer, 'SELECT max(n) FROM t'), 2, '... but reads go on');
 	comes_to_report($cluster, 2, 'unavailable 1 archiving .*refuses writes', '... and health says so');
 	is(count_in_log(1, qr/ending this node's term/), 0, '... without a failover');
@@ -84,7 +118,7 @@ subtest 'a clone that does not fit beside the old data' => sub {
 	$cluster->comes_to_show($cramped, 'SELECT max(n) FROM t', 4, 'one standby has more than the other has replayed');
 	leave_free($cramped, 70);
 	$cluster->permit_replacing($cramped);
-	comes_to_report($cluster, $primary, "degraded $cramped standby .*needs another \\d+ MB", 'health names the lack of space');
+	comes_to_report($cluster, $primary, "degraded $cramped standby .*needs at least another \\d+ MB", 'health names the lack of space');
 	is($cluster->rejoins($cramped), '', '... and the node keeps its data');
 	$cluster->query($other, 'SELECT pg_wal_replay_resume()');
 	$cluster->wait_for_log($cramped, qr/has replaced the data directory/);

@@ -86,6 +86,29 @@ for my $phase (qw(staged moving))
 	is_whole($id, 'clone', "a node whose clone was killed in phase \"$phase\" rejoins");
 }
 
+# ---------------------------------------------------------------- the primary fails before a rewound node is consistent (U41)
+
+# The primary writes WAL during the rewind, which the node needs but does not get.  The third node has even less.
+{
+	my $id = $cluster->settle;
+	my $primary = $cluster->diverge('UPDATE big SET n = 0');
+	my ($behind) = $cluster->standbys;
+	my $node = $cluster->node($id);
+	my $writer = $cluster->client($primary);
+	$cluster->hold_wal($primary);
+	$writer->send("SELECT count(pg_logical_emit_message(false, 'noise', repeat('x', 9000))::text || pg_sleep(0.002)) FROM generate_series(1, 1000000)");
+	$node->append_conf('postgresql.auto.conf', "paxoskv.suspend_at = 'rejoin_phase_$phases{moving}'");
+	$node->launch;
+	$cluster->wait_for_log($id, qr/suspended at rejoin_phase_$phases{moving}/);
+	$cluster->kill($_) for $id, $primary;
+	$node->adjust_conf('postgresql.auto.conf', 'paxoskv.suspend_at', undef);
+	$node->launch;
+	is($cluster->primary(not => $primary), $behind, 'a node that cannot finish its rewind helps to elect one with less WAL');
+	$cluster->start($primary);
+	is_whole($id, 'rewind clone', '... and rejoins');
+	$cluster->rejoins($primary);
+}
+
 # ---------------------------------------------------------------- a new tablespace on a shared machine
 
 {

@@ -107,7 +107,9 @@ unlink @files;
 	$are_whole->('second', 'a rewind');
 
 	# TRUNCATE empties the file at once, and no page on disk need show that.
-	$cluster->query($cluster->primary, 'CREATE TABLE staged AS SELECT 1 AS n; CHECKPOINT', database => 'pattern');
+	$cluster->query($cluster->primary, 'CREATE TABLE staged AS SELECT 1 AS n', database => 'pattern');
+	# PostgreSQL takes the end of this backup for the end of the rewind, which begins at the same checkpoint.
+	$cluster->query($cluster->primary, "SELECT pg_backup_start('nightly', true); SELECT pg_backup_stop(false)");
 	$primary = $cluster->settle;
 	my $next = $cluster->diverge('UPDATE big SET n = 0');
 	$cluster->query($next, 'CREATE DATABASE third TEMPLATE pattern STRATEGY file_copy');

@@ -23,6 +23,13 @@ int control_place(const struct control *control, uint32_t node_id)
 	return config_keeps(&control->config, node_id) ? config_find(&control->config, node_id) : -1;
 }
 
+uint32_t control_bit_of(const struct control *control, uint32_t node_id)
+{
+	int place = control_place(control, node_id);
+
+	return place >= 0 ? 1u << place : 0;
+}
+
 /* F1: a new disk under an old node ID is another voter. */
 static int find_member(const struct paxos_config *config, const struct paxos_member *member)
 {
@@ -78,6 +85,13 @@ bool control_has_diverged(const struct control *control, int place)
 
 	return control->primary_id != 0 && report->term == control->term &&
 		   report->position.timeline < control->term && position_is_before(control->fork, report->position);
+}
+
+uint64_t control_primary_lsn(const struct control *control)
+{
+	int place = control_place(control, control->primary_id);
+
+	return place >= 0 ? control->nodes[place].report.position.lsn : 0;
 }
 
 uint64_t control_keep_lsn(const struct control *control)

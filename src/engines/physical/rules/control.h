@@ -187,6 +187,8 @@ void control_reconfigure(struct control *control, const struct paxos_config *con
 
 /* Returns the node's place, or -1 if it is no member or is leaving. */
 int control_place(const struct control *control, uint32_t node_id);
+/* Returns the set that has only that node's place, or an empty one. */
+uint32_t control_bit_of(const struct control *control, uint32_t node_id);
 /* Whether that node's claim would succeed now. */
 bool control_can_win(const struct control *control, int place);
 /* U1: whatever an earlier life of a node has seen or promised precedes this life's first report in the log.  The place may be -1. */
@@ -199,6 +201,8 @@ bool voters_have_majority(struct voter_set set, uint32_t places);
 bool control_voters_are_changing(const struct control *control);
 /* The voters of a configuration that is about to follow the current one, by their places in the current one. */
 struct voter_set control_voters_of(const struct control *control, const struct paxos_config *config);
+/* The position in the primary's last report, or 0 if there is no primary. */
+uint64_t control_primary_lsn(const struct control *control);
 /* U19: the oldest position that any member or the archive needs, or 0 if none has reported one. */
 uint64_t control_keep_lsn(const struct control *control);
 

@@ -37,13 +37,6 @@ static bool has_lasted(const struct turn *t, uint64_t since_ms, uint64_t duratio
 	return t->facts->now_ms >= since_ms + duration_ms;
 }
 
-static uint32_t bit_of(const struct control *control, uint32_t node_id)
-{
-	int place = control_place(control, node_id);
-
-	return place >= 0 ? 1u << place : 0;
-}
-
 /* The places of the other live members that have any of these flags in their reports. */
 static uint32_t others_with(const struct turn *t, enum report_flag flag)
 {
@@ -177,7 +170,8 @@ static bool is_position_published(const struct turn *t)
 	const struct control_report *report = &t->control->nodes[t->place].report;
 
 	return steward_is_foreign(stock, t->control) ||
-		   (report->term == t->control->term && position_equals(report->position, stock->replayed));
+		   (report->term == t->control->term &&
+			(t->facts->is_rewind_unfinished || position_equals(report->position, stock->replayed)));
 }
 
 static bool wants_clone(const struct turn *t)
@@ -523,7 +517,7 @@ static void watch_quorum(const struct turn *t)
 	}
 	/* No other standby can be ahead of this position, so the successor wins the election once it has reached it. */
 	if (is_in(steward, IN(RELEASING)) && steward->final_lsn == 0 &&
-		(facts->senders & ~bit_of(t->control, t->control->transfer.successor)) == 0)
+		(facts->senders & ~control_bit_of(t->control, t->control->transfer.successor)) == 0)
 		steward->final_lsn = facts->flushed_lsn;
 }
 
@@ -559,7 +553,7 @@ enum steward_action steward_step(struct steward *steward, struct term_lease *lea
 
 bool steward_is_dispensable(const struct control *control, uint32_t live, uint32_t node_id)
 {
-	return voters_have_majority(control->next_voters, live & ~bit_of(control, node_id));
+	return voters_have_majority(control->next_voters, live & ~control_bit_of(control, node_id));
 }
 
 bool steward_has_joined_term(const struct steward *steward, const struct steward_facts *facts)
@@ -615,8 +609,11 @@ static void describe(const struct turn *t, struct control_command *command)
 		report->system_id = steward->stock.system_id;
 		report->position = facts->position;
 	}
-	if (steward_has_joined_term(steward, facts) && is_in(steward, STANDBY) && !facts->is_unfit &&
-		!position_is_before(facts->position, steward->primary_positions[1]))
+	/* U41: the node cannot be elected yet.  If the copied WAL raised its vote, a node with less WAL could not be elected either. */
+	if (facts->is_rewind_unfinished)
+		report->position = (struct wal_position){0};
+	else if (steward_has_joined_term(steward, facts) && is_in(steward, STANDBY) && !facts->is_unfit &&
+			 !position_is_before(facts->position, steward->primary_positions[1]))
 		report->flags |= REPORT_IS_READY;
 	if (is_in(steward, STANDBY) && has_other_primary(t) && is_cut_off(t))
 		report->flags |= REPORT_IS_CUT_OFF;
@@ -673,7 +670,7 @@ static bool awaits_rival(const struct turn *t)
 {
 	const struct control *control = t->control;
 	uint32_t rivals = (control->voters.places | control->next_voters.places) & t->facts->live &
-					  ~bit_of(control, control->former_id);
+					  ~control_bit_of(control, control->former_id);
 
 	for (int i = 0; i < (int) control->config.n_members; i++)
 		if ((rivals >> i & 1) != 0 &&
@@ -719,7 +716,7 @@ static bool should_claim(const struct turn *t)
 static bool should_give_up_transfer(const struct turn *t)
 {
 	const struct steward *steward = t->steward;
-	bool is_live = (bit_of(t->control, t->control->transfer.successor) & t->facts->live) != 0;
+	bool is_live = (control_bit_of(t->control, t->control->transfer.successor) & t->facts->live) != 0;
 
 	if (is_in(steward, IN(RELEASING)))
 		return has_lasted(t, steward->entered_ms, t->facts->timeout_ms);
@@ -728,13 +725,21 @@ static bool should_give_up_transfer(const struct turn *t)
 			has_lasted(t, steward->entered_ms, is_live ? TRANSFER_MAX_MS : t->facts->timeout_ms));
 }
 
-/* If the election needs this node's vote, it may win again, and each such term would abort the clone of the voter that is missing. */
+/*
+ * If the election needs this node's vote, it may win again, and each such term would abort the clone of the voter that is missing.  But waiting
+ * is no use if that voter cannot log in here, or if it streams and this node is unfit, as when both have a damaged page.
+ */
 static bool may_seek_relief(const struct turn *t)
 {
-	uint32_t others = t->control->voters.places & t->facts->live & ~(1u << t->place);
+	const struct steward_facts *facts = t->facts;
+	uint32_t others = t->control->voters.places & facts->live & ~(1u << t->place);
 
-	return t->facts->now_ms >= t->steward->relief_due_ms &&
-		   (others_have_majority(t, REPORT_IS_READY) || (others & ~others_with(t, REPORT_IS_READY)) == 0);
+	if (facts->now_ms < t->steward->relief_due_ms)
+		return false;
+	if (others_have_majority(t, REPORT_IS_READY) || (others & ~others_with(t, REPORT_IS_READY)) == 0)
+		return true;
+	return (facts->inaccessible >> t->place & 1) != 0 ||
+		   (facts->is_unfit && voters_have_majority(t->control->next_voters, facts->senders));
 }
 
 /* Returns the kind of command that the primary has to submit between its renewals, or 0. */

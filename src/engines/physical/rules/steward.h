@@ -114,6 +114,8 @@ struct steward_facts
 	enum job_state clone;
 	bool needs_room;       /* the copy may not fit beside this node's data, but would fit in its place */
 	bool has_just_rewound; /* or tried to, so another attempt should wait */
+	/* U41: the data is not consistent yet after a rewind, and the node has acknowledged nothing since that began. */
+	bool is_rewind_unfinished;
 
 	/* As the primary */
 	uint32_t senders; /* the places of the members that have a WAL sender */
