@@ -17,6 +17,7 @@
 #include "access/xlogarchive.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "postmaster/pgarch.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/guc_tables.h"
@@ -25,6 +26,7 @@
 #include "pg_compat.h"
 #include "engines/physical/archiving.h"
 #include "engines/physical/board.h"
+#include "engines/physical/disk_space.h"
 #include "engines/physical/tunnel.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -38,6 +40,7 @@
 /* No segment is smaller than one query's share, and a row has to fit into a message between nodes. */
 #define QUERY_BYTES (1024 * 1024)
 #define ROW_BYTES (32 * 1024)
+#define ARCHIVER_RETRY_MS 10000
 #define FETCH_PAUSE_MS 1000
 #define FETCH_PATIENCE_TIMEOUTS 15
 #define FETCHED_FILE XLOGDIR "/pgsql_tmp_fetched"
@@ -303,6 +306,17 @@ static void suspend_timeout_during_outage(void)
 
 /* ---------------------------------------------------------------- on the primary */
 
+/* After a failure, the archiver sleeps for a minute unless a segment is completed, and none is while writes are refused. */
+static void hurry_archiver(void)
+{
+	static uint64 due_ms = 0;
+
+	if (!disk_refuses_writes() || clock_ms() < due_ms)
+		return;
+	due_ms = clock_ms() + ARCHIVER_RETRY_MS;
+	PgArchWakeup();
+}
+
 void archiving_follow(void)
 {
 	XLogSegNo segment = pg_atomic_read_u64(&physical_board->archived_lsn) / wal_segment_size;
@@ -310,6 +324,7 @@ void archiving_follow(void)
 	static List *history = NIL;
 
 	suspend_timeout_during_outage();
+	hurry_archiver();
 	if (segment == 0 || RecoveryInProgress() || segment >= GetFlushRecPtr(NULL) / wal_segment_size)
 		return;
 	/* A primary's timeline changes only with a restart. */

@@ -57,8 +57,6 @@ void physical_board_attach(void)
 	pg_atomic_init_u32(&board->may_read, 0);
 	pg_atomic_init_u32(&board->blocker, 0);
 	pg_atomic_init_u32(&board->is_cloning, 0);
-	pg_atomic_init_u32(&board->is_replay_awaited, 0);
-	pg_atomic_init_u32(&board->is_replay_late, 0);
 	pg_atomic_init_u64(&board->keep_lsn, 0);
 	pg_atomic_init_u64(&board->archived_lsn, 0);
 	pg_atomic_init_u64(&board->missing_lsn, 0);

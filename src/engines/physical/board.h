@@ -109,7 +109,6 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 may_read; /* U13: as a standby */
 	pg_atomic_uint32 blocker;  /* the process that has made the last drain fail */
 	pg_atomic_uint32 is_cloning;
-	pg_atomic_uint32 is_replay_awaited; /* U4: by an election, or by the new primary */
 
 	/* Written by the job that clones, and reset by the steward. */
 	pg_atomic_uint64 clone_lacks_bytes;
@@ -125,7 +124,6 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 is_disk_full; /* on the primary, only if a successor would have more room */
 	pg_atomic_uint32 refuses_writes;
 	pg_atomic_uint32 commit_delay_ms;
-	pg_atomic_uint32 is_replay_late; /* U37: its backlog is approaching the limit */
 	pg_atomic_uint32 is_stopping;
 
 	/* Written by the consensus worker: the last slot that has set a preference. */

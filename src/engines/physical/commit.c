@@ -32,7 +32,6 @@
 #include "pg_compat.h"
 #include "engines/physical/board.h"
 #include "engines/physical/commit.h"
-#include "engines/physical/disk_space.h"
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/replay.h"
@@ -329,7 +328,7 @@ void physical_check_commit(XactEvent event)
 {
 	/* U38: these workers write without a statement.  Each commits before it begins its work, so this stops them in time. */
 	if (MyBackendType == B_AUTOVAC_WORKER || IsLogicalWorker())
-		disk_check_write();
+		client_check_archive_space();
 	if (!physical_needs_quorum(event))
 		return;
 	replay_pace_commit();

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -45,6 +46,8 @@
 #define RESERVE_BYTES_MAX (4096 * MB)
 /* What initdb makes, without its WAL. */
 #define EMPTY_DATA_BYTES (32 * MB)
+#define BALLAST_FILE NODE_DIRECTORY "/ballast"
+#define BALLAST_BYTES (8 * MB)
 #define BTRFS_MAGIC 0x9123683E
 #define ZFS_MAGIC 0x2FC12FC1
 
@@ -109,6 +112,25 @@ bool disk_is_full(int n_segments)
 	return disk_has_less_than("base", bytes, 1) || disk_has_less_than(XLOGDIR, bytes, 1);
 }
 
+/* ---------------------------------------------------------------- the ballast */
+
+void disk_keep_ballast(void)
+{
+	int file;
+
+	if (file_exists(BALLAST_FILE) || disk_is_full(2) ||
+		(file = BasicOpenFile(BALLAST_FILE, O_WRONLY | O_CREAT)) < 0)
+		return;
+	if (posix_fallocate(file, 0, BALLAST_BYTES) != 0)
+		(void) disk_drop_ballast();
+	(void) close(file);
+}
+
+bool disk_drop_ballast(void)
+{
+	return unlink(BALLAST_FILE) == 0;
+}
+
 /* ---------------------------------------------------------------- WAL */
 
 static uint64 standby_reserve(void)
@@ -122,15 +144,15 @@ static uint64 primary_reserve(void)
 	return standby_reserve() * 3 / 2;
 }
 
-/* New WAL first goes into the recycled segments.  They are counted only if that can matter, because pg_wal may have very many files. */
-static uint64 wal_room(void)
+/* New WAL goes into these first. */
+static uint64 recycled_bytes(void)
 {
-	uint64 room = disk_room(XLOGDIR);
 	XLogRecPtr end = RecoveryInProgress() ? Max(GetWalRcvFlushRecPtr(NULL, NULL), node_file->acknowledged.lsn)
 										  : GetInsertRecPtr();
+	uint64 bytes = 0;
 	ListCell *cell;
 
-	foreach (cell, room < primary_reserve() ? file_names_in(XLOGDIR) : NIL)
+	foreach (cell, file_names_in(XLOGDIR))
 	{
 		TimeLineID timeline;
 		XLogSegNo segment;
@@ -138,9 +160,17 @@ static uint64 wal_room(void)
 		if (!IsXLogFileName((char *) lfirst(cell)))
 			continue;
 		XLogFromFileName((char *) lfirst(cell), &timeline, &segment, wal_segment_size);
-		room += segment > end / wal_segment_size ? wal_segment_size : 0;
+		bytes += segment > end / wal_segment_size ? wal_segment_size : 0;
 	}
-	return room;
+	return bytes;
+}
+
+/* The directory is read only if that can matter, because it may have very many files. */
+static uint64 wal_room(void)
+{
+	uint64 room = disk_room(XLOGDIR);
+
+	return room < primary_reserve() ? room + recycled_bytes() : room;
 }
 
 uint64 disk_lacks_wal_bytes(void)
@@ -242,17 +272,6 @@ bool disk_refuses_writes(void)
 	return pg_atomic_read_u32(&physical_board->refuses_writes) != 0;
 }
 
-void disk_check_write(void)
-{
-	if (disk_refuses_writes())
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_DISK_FULL),
-			 errmsg("cannot write while unarchived WAL nearly fills the disk of node %d", paxoskv_node_id),
-			 errdetail("Nothing was changed."),
-			 errhint("Repair WAL archiving, or enlarge the disk. Writes then resume automatically.")));
-}
-
 /* ---------------------------------------------------------------- statements that fill the disk */
 
 static List *list_data_directories(void)
@@ -342,7 +361,8 @@ static void stop_runaway_writers(void)
 void disk_watch(void)
 {
 	static uint64 had_room_ms = 0;
-	bool is_full = disk_is_full(1);
+	bool is_full =
+		disk_is_full(1) && (disk_has_less_than("base", wal_segment_size, 1) || recycled_bytes() == 0);
 
 	if (!RecoveryInProgress())
 	{

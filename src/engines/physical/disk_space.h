@@ -13,6 +13,10 @@
 extern uint64 disk_room(const char *path);
 /* Whether the data directory or pg_wal has less room than that many WAL segments. */
 extern bool disk_is_full(int n_segments);
+/* U39: the ballast is a file that only takes space, so that a server can still restart when its disk has none left. */
+extern void disk_keep_ballast(void);
+/* Returns false if there was none. */
+extern bool disk_drop_ballast(void);
 /* For the WAL keeper, at every turn. */
 extern void disk_watch(void);
 /* Returns how much WAL a standby would have to give up to have its reserve of free space. */
@@ -21,8 +25,6 @@ extern uint64 disk_lacks_wal_bytes(void);
 extern void disk_free_wal(XLogRecPtr redo);
 /* Whether this is the primary, and the archive's backlog has used up the space. */
 extern bool disk_refuses_writes(void);
-/* Fails in that case. */
-extern void disk_check_write(void);
 
 /* A part of a clone, and the directory that would receive it. */
 typedef struct ClonePart

@@ -50,6 +50,8 @@
 #define FAILURE_PAUSE_MS 1000
 /* The pause grows with each failure, so this many take ten seconds. */
 #define FAILURES_MAX 4
+/* How long recovery is held back before the next attempt, or the next remedy. */
+#define HOLD_MS 30000
 /* A clone that has not helped would only meet the same fault again, such as a missing library. */
 #define CLONE_PAUSE_S 3600
 /* A new postmaster has to write postmaster.pid before it loads this library, and exits for good if it cannot. */
@@ -87,6 +89,7 @@ static struct sigaction server_actions[NSIG];
 static int n_lives = 0;
 static Failures failures;
 static Hold hold = HOLD_NONE;
+static uint64 held_ms;
 static char **arguments;
 static int first_output[2];
 /* The value of NOTIFY_SOCKET, or NULL, and its first character. */
@@ -158,6 +161,18 @@ static bool pause_unless_stopped(long ms)
 	return !is_stopped;
 }
 
+/* U39: the node has to run to tell of its full disk, and to free space.  Recovery would use up the ballast's space again, so it is held back. */
+static void make_room_for_restart(void)
+{
+	if (!disk_has_less_than(".", RESTART_DISK_BYTES, 1))
+		return;
+	failures.count = FAILURES_MAX;
+	failures.lacked_space = true;
+	if (!disk_drop_ballast())
+		write_stderr(
+			"paxoskv will restart the server once the disk of its data directory has some free space\n");
+}
+
 /* A stop signal that arrives later stays pending for the new postmaster. */
 static void execute_again(long pause_ms)
 {
@@ -165,9 +180,8 @@ static void execute_again(long pause_ms)
 
 	(void) sigfillset(&all);
 	(void) sigprocmask(SIG_SETMASK, &all, NULL);
-	if (!is_stopped && disk_has_less_than(".", RESTART_DISK_BYTES, 1))
-		write_stderr(
-			"paxoskv will restart the server once the disk of its data directory has some free space\n");
+	if (!is_stopped)
+		make_room_for_restart();
 	while (!is_stopped && pause_unless_stopped(pause_ms) && disk_has_less_than(".", RESTART_DISK_BYTES, 1))
 		pause_ms = FAILURE_PAUSE_MS;
 	if (is_stopped)
@@ -220,7 +234,7 @@ static void at_exit(int code, Datum argument)
 		pass_on_resources();
 	if (restarts->has_replayed)
 		failures.count = 0;
-	if (hold == HOLD_FOR_CLONE && node_file->phase != REJOIN_NONE)
+	if (postmaster_hold() == HOLD_FOR_CLONE && node_file->phase != REJOIN_NONE)
 		failures.cloned_s = (long) (boot_clock_ms() / 1000);
 	if (restarts->requester != 0)
 		execute_again(0);
@@ -291,9 +305,24 @@ void postmaster_note_replayed(void)
 	restarts->has_replayed = true;
 }
 
+static bool has_just_cloned(void)
+{
+	return failures.cloned_s != 0 && (long) (boot_clock_ms() / 1000) < failures.cloned_s + CLONE_PAUSE_S;
+}
+
+/* The space may be taken by files that a clone would not have, such as the WAL of an abandoned slot. */
 Hold postmaster_hold(void)
 {
-	return hold;
+	return hold == HOLD_FOR_SPACE && boot_clock_ms() > held_ms + HOLD_MS && !has_just_cloned()
+			   ? HOLD_FOR_CLONE
+			   : hold;
+}
+
+/* Unless the disk is still full, the operator may have removed the cause. */
+bool postmaster_should_end_hold(void)
+{
+	return hold != HOLD_NONE && (hold == HOLD_FOR_SPACE || boot_clock_ms() > held_ms + HOLD_MS) &&
+		   !disk_is_full(2);
 }
 
 const char *postmaster_explain_hold(void)
@@ -313,14 +342,12 @@ const char *postmaster_explain_hold(void)
  */
 static void hold_recovery_if_it_fails(void)
 {
-	bool has_just_cloned =
-		failures.cloned_s != 0 && (long) (boot_clock_ms() / 1000) < failures.cloned_s + CLONE_PAUSE_S;
-
 	if (failures.count < FAILURES_MAX)
 		return;
 	/* After a hold, recovery gets one more attempt. */
 	failures.count = FAILURES_MAX - 1;
-	hold = failures.lacked_space ? HOLD_FOR_SPACE : has_just_cloned ? HOLD_FOR_OPERATOR : HOLD_FOR_CLONE;
+	hold = failures.lacked_space ? HOLD_FOR_SPACE : has_just_cloned() ? HOLD_FOR_OPERATOR : HOLD_FOR_CLONE;
+	held_ms = boot_clock_ms();
 	SetConfigOption("restore_command", "exec sleep 2147483647", PGC_POSTMASTER, PGC_S_OVERRIDE);
 	ereport(LOG, (errmsg("paxoskv is suspending recovery, because it has failed repeatedly"),
 				  errdetail_internal("%s", postmaster_explain_hold())));

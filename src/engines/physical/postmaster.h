@@ -33,6 +33,8 @@ extern void postmaster_note_running(void);
 extern void postmaster_note_replayed(void);
 extern Hold postmaster_hold(void);
 extern const char *postmaster_explain_hold(void);
+/* Whether recovery should get another attempt, which takes a restart. */
+extern bool postmaster_should_end_hold(void);
 /* Whether replay needs higher settings than this server has.  A restart raises them. */
 extern bool postmaster_lacks_resources(void);
 /* Whether this standby needs a restart to replay, or to accept connections. */

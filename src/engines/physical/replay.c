@@ -19,7 +19,6 @@
 #include "replication/walsender.h"
 #include "storage/procarray.h"
 #include "storage/sinvaladt.h"
-#include "storage/standby.h"
 #include "utils/wait_event.h"
 
 #include "pg_compat.h"
@@ -61,33 +60,8 @@ static void note_startup_process(void)
 		next_startup();
 }
 
-static void (*next_redo[RM_N_BUILTIN_IDS])(XLogReaderState *record);
-
-/* Canceling the readers ends one conflict, but those that retry are back for the next record.  So replay then does not wait at all. */
-static void redo_without_delay(XLogReaderState *record)
-{
-	int streaming_delay = max_standby_streaming_delay;
-	int archive_delay = max_standby_archive_delay;
-
-	if (pg_atomic_read_u32(&physical_board->is_replay_awaited) == 0 &&
-		pg_atomic_read_u32(&physical_board->is_replay_late) == 0)
-	{
-		next_redo[XLogRecGetRmid(record)](record);
-		return;
-	}
-	max_standby_streaming_delay = max_standby_archive_delay = 0;
-	next_redo[XLogRecGetRmid(record)](record);
-	max_standby_streaming_delay = streaming_delay;
-	max_standby_archive_delay = archive_delay;
-}
-
 void replay_install(void)
 {
-	for (int i = 0; i < RM_N_BUILTIN_IDS; i++)
-	{
-		next_redo[i] = RmgrTable[i].rm_redo;
-		RmgrTable[i].rm_redo = redo_without_delay;
-	}
 	next_startup = RmgrTable[RM_XACT_ID].rm_startup;
 	RmgrTable[RM_XACT_ID].rm_startup = note_startup_process;
 }
@@ -260,7 +234,6 @@ static void measure_backlog(const struct control *control)
 	last = now;
 	pg_atomic_write_u64(&board->backlog_ms, now.replayed != InvalidXLogRecPtr ? backlog_ms : 0);
 	pg_atomic_write_u64(&board->stall_ms, now.ms >= moved_ms + STALL_MS ? now.ms - moved_ms : 0);
-	pg_atomic_write_u32(&physical_board->is_replay_late, is_late);
 	if (is_late && now.is_held)
 		(void) replay_clear_way(false);
 }

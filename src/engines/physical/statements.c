@@ -209,7 +209,7 @@ void physical_executor_start(QueryDesc *query, int flags, RunStatement next, voi
 		pass_gate(plan);
 		if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && (plan->resultRelations != NIL || plan->rowMarks != NIL))
 		{
-			disk_check_write();
+			client_check_archive_space();
 			begin_write();
 		}
 		foreach (cell, (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 ? plan->resultRelations : NIL)
@@ -252,7 +252,7 @@ void physical_run_utility(Utility *utility, RunStatement next, void *argument)
 	if (IsA(statement, CreatedbStmt))
 		utility->statement = database_copies_choose_strategy(utility->statement);
 	if (disk_refuses_writes() && is_subject_to_gate() && takes_space(statement))
-		disk_check_write();
+		client_check_archive_space();
 	if (is_subject_to_gate() && (copy != NULL || changes_data(statement)))
 	{
 		pass_gate(NULL);
@@ -321,7 +321,7 @@ static void check_builtin(Oid function)
 	is_application = true;
 	pass_gate(NULL);
 	if (disk_refuses_writes() && writes_large_object(name))
-		disk_check_write();
+		client_check_archive_space();
 	if (is_lock && RecoveryInProgress())
 		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 						errmsg("cannot take an advisory lock on a standby"),

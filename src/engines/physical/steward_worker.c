@@ -58,15 +58,12 @@
 #define LAST_SEGMENT_MS 20000
 /* U23: how long a slow archiver or standby may hold up a former primary's restart, if the others can do without its vote. */
 #define HAND_OVER_S 60
-/* U39: unless the node is cloning, recovery is tried again after this time, because the operator may have removed the cause. */
-#define HOLD_MS 30000
 
 typedef struct StewardWorker
 {
 	struct steward steward;
 	struct steward_facts facts;
 	struct wal_stock stock;
-	uint64 started_ms;
 	uint64 reminded_ms;
 	uint64 rewind_due_ms;
 	uint64 stuck_ms;       /* see help_past_fork() */
@@ -366,6 +363,8 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 {
 	const struct control *control = worker->facts.control;
 	const struct wal_stock *stock = &worker->steward.stock;
+	int place = control_place(control, worker->facts.node_id);
+	struct wal_position floor = place >= 0 ? control->nodes[place].floor : (struct wal_position){0};
 
 	switch (action)
 	{
@@ -377,7 +376,7 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 			timelines_forget_after(stock->needed.timeline);
 			restart(SIGINT, "to leave a timeline of which it has no WAL");
 		case ACTION_REWIND:
-			node_file->excused = control->nodes[control_place(control, worker->facts.node_id)].floor;
+			node_file->excused = floor;
 			node_file->n_rewinds++;
 			rejoin_order_rewind(control, stock->replayed);
 			restart(SIGINT, "to rewind it");
@@ -385,6 +384,9 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 			rejoin_order_install();
 			restart(SIGQUIT, "to install the clone");
 		case ACTION_DISCARD:
+			/* U16: the node has reported the end of its WAL, so it can go on voting. */
+			if (!steward_has_lost_wal(&worker->steward, &worker->facts))
+				node_file->excused = floor;
 			rejoin_order_discard();
 			restart(SIGQUIT, "to make room for a clone");
 		case ACTION_DISOWN:
@@ -560,12 +562,6 @@ static bool may_exit(StewardWorker *worker)
 	return RecoveryInProgress() || senders_prepare_shutdown();
 }
 
-static bool is_before_fork(const StewardWorker *worker)
-{
-	return worker->steward.state == STEWARD_FOLLOWING &&
-		   worker->facts.position.timeline != worker->steward.term;
-}
-
 /*
  * Relays cannot go on until their node has replayed the fork.  Replay may be waiting for the rest of a long record that the new timeline has
  * overwritten, and would notice only when the new WAL has come that far.  After a restart, it reads the new timeline's segment.
@@ -586,11 +582,14 @@ static void help_past_fork(StewardWorker *worker)
 
 static void end_hold_in_time(const StewardWorker *worker)
 {
-	if (postmaster_hold() == HOLD_FOR_SPACE || postmaster_hold() == HOLD_FOR_OPERATOR)
+	Hold hold = postmaster_hold();
+
+	if (hold == HOLD_NONE || worker->steward.state == STEWARD_CLONING)
+		return;
+	/* A little space is enough for recovery, even if a clone would need more. */
+	if (hold != HOLD_FOR_CLONE || (disk_is_full(2) && !worker->facts.needs_room))
 		physical_set_trouble(postmaster_explain_hold());
-	if (postmaster_hold() != HOLD_NONE && worker->steward.state != STEWARD_CLONING &&
-		(boot_clock_ms() > worker->started_ms + HOLD_MS ||
-		 (postmaster_hold() == HOLD_FOR_SPACE && !disk_is_full(2))))
+	if (postmaster_should_end_hold())
 		restart(SIGQUIT, "to retry its recovery");
 }
 
@@ -613,8 +612,6 @@ static bool take_step(StewardWorker *worker, const struct control *control, bool
 	primary_unlock_lease();
 	act(worker, action);
 	pg_atomic_write_u32(&physical_board->is_cloning, worker->steward.state == STEWARD_CLONING);
-	pg_atomic_write_u32(&physical_board->is_replay_awaited,
-						worker->steward.state == STEWARD_FENCING || is_before_fork(worker));
 	if (has_command)
 		(void) physical_post(MAILBOX_STEWARD, &command);
 	publish_term(worker, heard_ms);
@@ -646,7 +643,7 @@ static long take_turn(void *state, bool has_new_settings)
 	explain_wait(worker);
 	end_hold_in_time(worker);
 	is_settling = boot_clock_ms() < Max(steward->entered_ms, steward->term_ms) + worker->facts.timeout_ms;
-	if (is_before_fork(worker))
+	if (steward->state == STEWARD_FOLLOWING && worker->facts.position.timeline != steward->term)
 		help_past_fork(worker);
 	/* A sender ignores acknowledgments until it has caught up, and may then have nothing more to send. */
 	if (steward->state == STEWARD_FOLLOWING && worker->facts.is_streaming && is_settling)
@@ -663,8 +660,7 @@ void paxoskv_steward_main(Datum argument)
 	/* An action may have been left half done. */
 	if (pg_atomic_exchange_u32(&physical_board->has_steward_run, 1) != 0)
 		restart(SIGQUIT, "because its steward has failed");
-	worker.started_ms = boot_clock_ms();
-	worker.rewind_due_ms = worker.started_ms + Min(node_file->n_rewinds, REWIND_PAUSES_MAX) * REWIND_PAUSE_MS;
+	worker.rewind_due_ms = boot_clock_ms() + Min(node_file->n_rewinds, REWIND_PAUSES_MAX) * REWIND_PAUSE_MS;
 	(void) primary_worker_attach(TERM_KEEPER);
 	(void) prctl(PR_SET_CHILD_SUBREAPER, 1);
 	/* The postmaster has removed the link that it had at first. */

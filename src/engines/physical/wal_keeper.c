@@ -193,7 +193,7 @@ static long take_turn(void *state, bool has_new_settings)
 		(MyReplicationSlot != NULL || !disk_is_full(1) ||
 		 SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
 		retain_wal(keeper);
-	else if (postmaster_hold() == HOLD_FOR_SPACE)
+	else if (postmaster_hold() != HOLD_NONE)
 		free_wal_for_recovery();
 	archiving_follow();
 	replay_watch();
@@ -208,6 +208,7 @@ static long take_turn(void *state, bool has_new_settings)
 	if (clock_ms() >= keeper->synced_ms + NOTE_SYNC_MS)
 	{
 		member_guard_repair();
+		disk_keep_ballast();
 		node_file_sync();
 		rejoin_remove_abandoned_clone();
 		keeper->synced_ms = clock_ms();

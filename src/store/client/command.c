@@ -26,6 +26,7 @@
 #include "libs/command/shards.h"
 #include "store/shared/arena.h"
 #include "store/shared/settings.h"
+#include "store/shared/vitals.h"
 #include "store/shared/workers.h"
 
 int statement_nesting = 0;
@@ -116,6 +117,17 @@ void client_check_write_allowed(void)
 				 errmsg("a paxoskv write cannot run inside a transaction block"),
 				 errdetail("The write could not be rolled back, and paxoskv.in_transaction is \"error\"."),
 				 errhint("Call it outside a transaction block.")));
+}
+
+void client_check_archive_space(void)
+{
+	if ((pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_REFUSES_WRITES) != 0)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_DISK_FULL),
+			 errmsg("cannot write while unarchived WAL nearly fills the disk of node %d", paxoskv_node_id),
+			 errdetail("Nothing was changed."),
+			 errhint("Repair WAL archiving, or enlarge the disk. Writes then resume automatically.")));
 }
 
 /* Whether the slot alone says all that the command's caller is told. */
@@ -622,6 +634,9 @@ ClientResult client_submit(const struct operation *operations, uint32 n_operatio
 {
 	for (uint32 i = 0; i < n_operations; i++)
 		client_check_partition(&operations[i]);
+	/* Leases and locks do not come this way, so they outlast the refusal. */
+	if (paxoskv_physical && paxos_shared != NULL)
+		client_check_archive_space();
 	if (!deferred_writes_is_wanted())
 		return command_submit_checked(operations, n_operations, request_id, request_id_length);
 	client_require_preloaded();

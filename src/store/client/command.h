@@ -8,6 +8,8 @@
 
 /* Refuses a write that this session may not make now, as client_submit() does. */
 extern void client_check_write_allowed(void);
+/* U38: in physical mode, refuses a write while unarchived WAL nearly fills the primary's disk. */
+extern void client_check_archive_space(void);
 
 /* A command on its way to a log. */
 typedef struct Command

@@ -33,22 +33,6 @@ subtest 'a query that holds up replay on a voter' => sub {
 	isnt($report->ask('SELECT 1')->{state}, '00000', '... at the cost of the query');
 };
 
-subtest 'queries that are retried after each conflict' => sub {
-	limit_backlog(0);
-	$cluster->change('CREATE TABLE hot AS SELECT 0 AS n, repeat(chr(120), 1000) AS padding');
-	my $script = PostgreSQL::Test::Utils::tempdir() . '/report.sql';
-	append_to_file($script, "SELECT pg_sleep(1000) FROM pg_class LIMIT 1;\n");
-	my $reports = IPC::Run::start([ qw(pgbench -n -c 2 -T 1000 --max-tries=0 -f), $script, $cluster->node(3)->connstr('postgres') ], '>&', '/dev/null');
-	$cluster->wait_for_sessions(3, "wait_event = 'PgSleep'", 2);
-	$cluster->query(1, 'DO $$ BEGIN FOR i IN 1 .. 8000 LOOP UPDATE hot SET n = i; COMMIT; END LOOP; END $$');
-	limit_backlog('1ms');
-	# There are so many conflicts that this would time out if each lasted for a turn of the WAL keeper.
-	ok($cluster->wait_for('replay', sub { $cluster->try(3, 'SELECT n FROM hot')->{out} eq '8000' }), 'do not make replay wait again and again');
-	$reports->kill_kill;
-	$cluster->query(3, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pgbench'");
-	limit_backlog('2ms');
-};
-
 subtest 'a voter whose replay is slow' => sub {
 	my $replay = pid_of(3, 'startup');
 	my $writer = $cluster->client(1);

@@ -87,6 +87,8 @@ subtest 'an outage of the archive' => sub {
 		'57014', 'a statement that goes on writing is canceled');
 	is(ask($writer, 'INSERT INTO t VALUES (2)'), '53100', 'writes are refused before the disk is full');
 	is(ask($writer, 'SELECT lo_creat(-1)'), '53100', '... also those of large objects');
+	is(ask($writer, "SELECT paxos_put('a', 'b')"), '53100', '... and of keys');
+	is(ask($writer, "SELECT paxos_try_lock('a') IS NOT NULL"), 't', '... but not locks');
 	my $n_refusals = count_in_log(1, qr/cannot write while/);
 	$cluster->query(1, 'ALTER SYSTEM SET autovacuum = on; ALTER SYSTEM SET autovacuum_naptime = 1; SELECT pg_reload_conf()');
 	ok($cluster->wait_for('a refusal', sub { count_in_log(1, qr/cannot write while/) > $n_refusals }), '... and of autovacuum');
@@ -104,6 +106,23 @@ subtest 'an outage of the archive' => sub {
 	is(missing_segments(), 0, 'the archive gets every segment, even if the primary is lost meanwhile');
 	$cluster->start(1);
 	comes_to_be_healthy($cluster, 2, '... and the cluster recovers by itself');
+};
+
+subtest 'a standby whose disk has no space at all' => sub {
+	my $primary = $cluster->settle;
+	my ($full) = $cluster->standbys;
+	$cluster->query($full, "SELECT pg_create_physical_replication_slot('abandoned', true)");
+	$cluster->change('INSERT INTO t VALUES (3); SELECT pg_switch_wal(); CHECKPOINT') for 1 .. 7;
+	$cluster->rejoins($full);
+	$cluster->expect($full, 'crash', like => qr/exit code 1|No space left/);
+	leave_free($full, 2);
+	$cluster->query($primary, "CREATE TABLE wide WITH (fillfactor = 10) AS SELECT repeat('x', 700) FROM generate_series(1, 1000); CHECKPOINT");
+	comes_to_report($cluster, $primary, "degraded $full standby .*cannot recover, because its disk is full", 'keeps running, and says so');
+	$cluster->wait_for_log($full, qr/has replaced the data directory/);
+	is($cluster->rejoins($full), 'discard clone', '... and rebuilds itself, since the WAL of its own slot takes the space');
+	$cluster->is_everywhere('SELECT count(*) FROM wide', 1000, '... so it rejoins');
+	unlink "$disks{$full}/filler";
+	$cluster->change('DROP TABLE wide');
 };
 
 subtest 'a clone that does not fit beside the old data' => sub {

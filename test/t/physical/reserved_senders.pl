@@ -33,6 +33,8 @@ sub take_senders
 my %clients = map { $_ => [ take_senders($_) ] } 2, 3;
 is(scalar @{ $clients{2} }, 10, 'other clients get all WAL senders of a standby');
 $cluster->reload($_) for 2, 3;
+# The other nodes learn of a reload within a moment, and then repeat their logins.
+sleep 3;
 ok($cluster->wait_for('the test logins', sub { health_of($cluster, 1) !~ /^\w+ \d login /m }), '... which is no fault of the test logins');
 $cluster->kill(1);
 my $primary = $cluster->primary(not => 1);

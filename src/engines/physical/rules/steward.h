@@ -47,10 +47,10 @@ enum steward_action
 	ACTION_ISOLATE,  /* admit only the successor's sender, and terminate the others */
 	ACTION_END_TERM, /* run no more statements */
 	/* The others restart the server. */
-	ACTION_FORGET,    /* delete the timelines after that of the stock's "needed" */
-	ACTION_REWIND,    /* save the floor as the stock's "excused", and rewind */
-	ACTION_INSTALL,   /* replace the data with the staged copy */
-	ACTION_DISCARD,   /* delete the data to make room for a copy, and go on as after ACTION_DISOWN */
+	ACTION_FORGET,  /* delete the timelines after that of the stock's "needed" */
+	ACTION_REWIND,  /* save the floor as the stock's "excused", and rewind */
+	ACTION_INSTALL, /* replace the data with the staged copy */
+	ACTION_DISCARD, /* unless WAL was lost, save the floor likewise; then delete the data to make room for a copy */
 	ACTION_DISOWN,    /* treat the data as foreign and replaceable from now on */
 	ACTION_HAND_OVER, /* in fast mode, which sends the standbys all WAL and lets the archiver finish */
 	ACTION_RESTART    /* in immediate mode */
@@ -63,7 +63,7 @@ struct wal_stock
 	struct wal_position replayed;
 	struct wal_position needed; /* the data files may have changes up to here; at least "replayed" (U8) */
 	struct wal_position acknowledged; /* the last position that this server is known to have acknowledged */
-	struct wal_position excused;      /* its floor when its last rewind began */
+	struct wal_position excused;      /* its floor when its last rewind or discard began */
 	uint32_t newest_timeline;         /* of its history files */
 	bool is_consistent;
 	bool is_replaceable;
