@@ -34,6 +34,7 @@ SECTIONS
 		/* Physical mode */
 		*(.text.physical_executor_start* .text.physical_run_utility* .text.physical_end_* .text.physical_object_access*)
 		*(.text.physical_commits_locally* .text.physical_*_commit* .text.check_builtin* .text.pass_gate*)
+		*(.text.physical_prepare_signals* .text.runaways_check_statement* .text.runaways_end_transaction* .text.client_check_archive_space*)
 		*(.text.postmaster_is_alive* .text.raise_shield* .text.lower_shield* .text.node_file_note*)
 	}
 }

@@ -8,6 +8,7 @@
  *	 switchover.c		paxos_transfer_primary(), and the drain that precedes a transfer
  *	 wal_keeper.c		retains WAL for the other members, and does whatever else may wait for a disk
  *	 disk_space.c		full disks, the space that unarchived WAL takes, and the room for a clone
+ *	 runaways.c			stops the transactions that are about to fill a disk
  *	 condition.c		what the health checks need to know about this node and the other members
  *	 login_prober.c		makes the logins that a failover and the relay would need, at each other voter
  *	 access.c			decides from their results which nodes the others could follow

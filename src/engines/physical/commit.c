@@ -35,6 +35,7 @@
 #include "engines/physical/node_file.h"
 #include "engines/physical/postmaster.h"
 #include "engines/physical/replay.h"
+#include "engines/physical/runaways.h"
 #include "engines/physical/senders.h"
 #include "libs/command/conversation.h"
 #include "serving/session/effects.h"
@@ -126,6 +127,8 @@ static void handle_in_main_thread(int number, siginfo_t *sender, void *context)
 	/* The warning about an immediate shutdown would flush the reply; see end_connection(). */
 	if (number == SIGQUIT && shield.is_raised)
 		whereToSendOutput = DestNone;
+	if (number == SIGINT && runaways_ignore_signal(sender))
+		return;
 	if (!pthread_equal(pthread_self(), main_thread))
 		(void) pthread_kill(main_thread, number);
 	else if ((usual_actions[number].sa_flags & SA_SIGINFO) != 0)
@@ -171,8 +174,10 @@ static void watch_messages(void *unused)
 		crash_without_quorum();
 }
 
-static void prepare_shield(void)
+void physical_prepare_signals(void)
 {
+	if (shield.watcher.callback != NULL)
+		return;
 	main_thread = pthread_self();
 	for (size_t i = 0; i < lengthof(shielded_signals); i++)
 		wrap_handler(shielded_signals[i]);
@@ -188,8 +193,7 @@ static void raise_shield(bool must_wait)
 
 	if (synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH)
 		set_synchronous_commit("on");
-	if (shield.watcher.callback == NULL)
-		prepare_shield();
+	physical_prepare_signals();
 	CHECK_FOR_INTERRUPTS();
 	(void) sigemptyset(&signals);
 	for (size_t i = 0; i < lengthof(shielded_signals); i++)
@@ -326,7 +330,7 @@ static void pin_if_unlogged(void)
 /* This catches every way of writing, whether or not a statement has announced it. */
 void physical_check_commit(XactEvent event)
 {
-	/* U38: these workers write without a statement.  Each commits before it begins its work, so this stops them in time. */
+	/* U38: these workers write without a statement.  Failing their startup transactions stops them before they begin. */
 	if (MyBackendType == B_AUTOVAC_WORKER || IsLogicalWorker())
 		client_check_archive_space();
 	if (!physical_needs_quorum(event))
@@ -401,6 +405,7 @@ void physical_end_transaction(XactEvent event)
 		check_wait(event);
 	lower_shield(event != XACT_EVENT_ABORT && statement_nesting == 0);
 	term_end_write();
+	runaways_end_transaction();
 }
 
 /* After an error, the end of the transaction lowers the shield. */

@@ -16,6 +16,8 @@ extern bool physical_commits_locally(void);
 /* Whether the transaction that is about to commit or prepare must reach a majority. */
 extern bool physical_needs_quorum(XactEvent event);
 /* See EngineHooks.refuse, submit and finish. */
+/* Before a process first writes: installs the signal handlers that the shield and runaways.c need. */
+extern void physical_prepare_signals(void);
 extern void physical_check_commit(XactEvent event);
 extern void physical_begin_commit(XactEvent event);
 extern void physical_end_transaction(XactEvent event);

@@ -8,23 +8,19 @@
 #include "postgres.h"
 
 #include <fcntl.h>
-#include <signal.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "access/transam.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
 #include "common/file_utils.h"
 #include "common/relpath.h"
-#include "miscadmin.h"
 #include "replication/slot.h"
 #include "replication/walreceiver.h"
 #include "storage/fd.h"
-#include "storage/proc.h"
 
 #include "pg_compat.h"
 #include "engines/physical/board.h"
@@ -272,7 +268,7 @@ bool disk_refuses_writes(void)
 	return pg_atomic_read_u32(&physical_board->refuses_writes) != 0;
 }
 
-/* ---------------------------------------------------------------- statements that fill the disk */
+/* ---------------------------------------------------------------- data */
 
 static List *list_data_directories(void)
 {
@@ -285,15 +281,34 @@ static List *list_data_directories(void)
 	return paths;
 }
 
-/* Returns the size of the queries' temporary files on the file system of that path. */
+/* Returns the size of the temporary tables in a database's directory. */
+static uint64 temporary_table_bytes(const char *path)
+{
+	DIR *directory = opendir(path);
+	struct stat status;
+	uint64 bytes = 0;
+
+	if (directory == NULL)
+		return 0;
+	for (const struct dirent *entry; (entry = readdir(directory)) != NULL;)
+		if (looks_like_temp_rel_name(entry->d_name) &&
+			fstatat(dirfd(directory), entry->d_name, &status, 0) == 0)
+			bytes += (uint64) status.st_blocks * 512;
+	(void) closedir(directory);
+	return bytes;
+}
+
+/* Returns the size of the temporary files and tables on the file system of that path. */
 static uint64 temporary_bytes(const char *path)
 {
 	uint64 bytes = 0;
 	ListCell *cell;
+	ListCell *name;
 
 	foreach (cell, list_data_directories())
-		if (device_of(lfirst(cell)) == device_of(path))
-			bytes += tree_bytes(file_join(lfirst(cell), PG_TEMP_FILES_DIR));
+		foreach (name, device_of(lfirst(cell)) == device_of(path) ? file_names_in(lfirst(cell)) : NIL)
+			bytes += (strcmp(lfirst(name), PG_TEMP_FILES_DIR) == 0 ? tree_bytes : temporary_table_bytes)(
+				file_join(lfirst(cell), lfirst(name)));
 	return bytes;
 }
 
@@ -303,8 +318,8 @@ static bool is_full_of_temporary_files(void)
 		   (uint64) wal_segment_size;
 }
 
-/* Returns how much of their reserves the disks have lost.  Temporary files do not count, because the standbys do not get them. */
-static uint64 measure_shortage(void)
+/* Temporary files do not count, because the standbys do not get them. */
+uint64 disk_shortage(void)
 {
 	uint64 room = disk_refuses_writes() ? wal_room() : PG_UINT64_MAX;
 	uint64 shortage = primary_reserve() - Min(primary_reserve(), room);
@@ -320,44 +335,6 @@ static uint64 measure_shortage(void)
 	return shortage;
 }
 
-static void cancel_writers_before(TransactionId xid)
-{
-	int apply_procno = (int) pg_atomic_read_u32(&paxos_shared->apply_procno);
-
-	for (int i = 0; i < MaxBackends; i++)
-	{
-		const volatile PGPROC *proc = GetPGProcByNumber(i);
-		TransactionId own = proc->xid;
-		pid_t pid = proc->procLatch.owner_pid;
-		bool writes = TransactionIdIsValid(own)
-						  ? TransactionIdPrecedes(own, xid)
-						  : (proc->statusFlags & PROC_IN_VACUUM) != 0 && disk_refuses_writes();
-
-		if (writes && pid != 0 && i != apply_procno && kill(pid, SIGINT) == 0)
-			ereport(LOG,
-					(errcode(ERRCODE_DISK_FULL),
-					 errmsg("paxoskv is canceling process %d, because a disk is nearly full", (int) pid)));
-	}
-}
-
-/*
- * A statement that fills the disk fails, and may then give the space back.  But a standby with slightly less room would never get as far as
- * that rollback.  And during an outage of the archive, the statements that began before the refusal go on writing WAL.  So each time that
- * another segment's worth of a reserve is gone, this cancels the transactions that were already writing at the previous turn.
- */
-static void stop_runaway_writers(void)
-{
-	static TransactionId previous_xid = InvalidTransactionId;
-	static uint64 tolerated = 0;
-	uint64 shortage = measure_shortage();
-
-	if (shortage >= tolerated + wal_segment_size && TransactionIdIsValid(previous_xid))
-		cancel_writers_before(previous_xid);
-	if (shortage >= tolerated + wal_segment_size || shortage < tolerated)
-		tolerated = shortage;
-	previous_xid = ReadNextTransactionId();
-}
-
 void disk_watch(void)
 {
 	static uint64 had_room_ms = 0;
@@ -368,7 +345,6 @@ void disk_watch(void)
 	{
 		bool is_inherited = watch_archive() || (is_full && is_full_of_temporary_files());
 
-		stop_runaway_writers();
 		if (!is_full || is_inherited || had_room_ms == 0)
 			had_room_ms = clock_ms();
 		is_full = clock_ms() >= had_room_ms + FULL_MS;

@@ -19,6 +19,8 @@ extern void disk_keep_ballast(void);
 extern bool disk_drop_ballast(void);
 /* For the WAL keeper, at every turn. */
 extern void disk_watch(void);
+/* On the primary: returns how much of their reserves of free space its disks have lost. */
+extern uint64 disk_shortage(void);
 /* Returns how much WAL a standby would have to give up to have its reserve of free space. */
 extern uint64 disk_lacks_wal_bytes(void);
 /* Unless there is enough space, removes the WAL that neither a slot nor a recovery from "redo" needs. */

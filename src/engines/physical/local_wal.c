@@ -82,8 +82,8 @@ ControlFileData *local_wal_control_file(void)
 }
 
 /*
- * The fields for a backup's label do not show this, because the end of any base backup that began at the same checkpoint resets them.  A
- * rewind begins only when the node's floor has covered its acknowledgments, and "excused" is that floor.
+ * A rewind moves the minimum recovery point to a later timeline than that of "excused", which has covered all earlier acknowledgments.  The
+ * fields for a backup's label would not do, because the end of any base backup that began at the same checkpoint resets them.
  */
 bool local_wal_is_rewind_unfinished(void)
 {
@@ -93,7 +93,8 @@ bool local_wal_is_rewind_unfinished(void)
 		return false;
 	if (file == NULL)
 		file = local_wal_control_file();
-	return GetXLogReplayRecPtr(NULL) < file->minRecoveryPoint;
+	return file->minRecoveryPointTLI > node_file->excused.timeline &&
+		   GetXLogReplayRecPtr(NULL) < file->minRecoveryPoint;
 }
 
 static void check_no_crash_recovery(void)

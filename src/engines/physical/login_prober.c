@@ -193,6 +193,17 @@ static void log_change(const struct login_result *before, const struct login_res
 		ereport(LOG, (errmsg("paxoskv can log in at node %u again", after->node_id)));
 }
 
+/* A fault that has just ended at one node may have ended at the primary too, so the failures there do not count until one has recurred. */
+static void doubt_primary(LoginProber *prober, const struct control *control)
+{
+	int place = control_place(control, control->primary_id);
+
+	if (place < 0)
+		return;
+	prober->results[place].is_lasting = false;
+	prober->targets[place].is_due = true;
+}
+
 static void test(LoginProber *prober, const struct control *control, int place)
 {
 	Target *target = &prober->targets[place];
@@ -212,6 +223,8 @@ static void test(LoginProber *prober, const struct control *control, int place)
 	/* The primary is replaced only by a node at which logins have worked since they began to fail there. */
 	if (target->n_failures > 0 && target->node_id == control->primary_id && !result.is_lasting)
 		test_all_again(prober, target);
+	if (login_has_failed(&prober->results[place]) && !login_has_failed(&result))
+		doubt_primary(prober, control);
 	log_change(&prober->results[place], &result);
 	if (memcmp(&prober->results[place], &result, sizeof(result)) == 0)
 		return;

@@ -47,6 +47,8 @@
 #define RAISED "PAXOSKV_RAISED_"
 #define LOWER_SIGNAL_FILE "paxoskv_lower.signal"
 #define POLL_MS 20
+/* Longer than a relay probes the port; see has_backend_crashed(). */
+#define CRASH_LINGER_MS 2000
 #define FAILURE_PAUSE_MS 1000
 /* The pause grows with each failure, so this many take ten seconds. */
 #define FAILURES_MAX 4
@@ -586,8 +588,17 @@ void postmaster_start(void)
 	hold_recovery_if_it_fails();
 }
 
+/* M41: a relay tells a backend's crash from the loss of the server by whether its port is still open.  It closes just after this. */
+static void linger_after_crash(int code, Datum unused)
+{
+	if (code != 0 && proc_exit_inprogress && !restart_after_crash)
+		for (uint64 until_ms = clock_ms() + CRASH_LINGER_MS; clock_ms() < until_ms;)
+			pg_usleep((long) POLL_MS * 1000);
+}
+
 void postmaster_start_as_standby(void)
 {
+	on_shmem_exit(linger_after_crash, (Datum) 0);
 	local_wal_set_recovery_point();
 	member_guard_create_signal();
 	n_lives++;

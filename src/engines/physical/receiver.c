@@ -395,7 +395,10 @@ static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 	{
 		XLogRecPtr flushed = get_lsn(bytes + FLUSHED_OFFSET);
 
-		/* U41: the node's vote would not cover this WAL.  The primary ignores a standby that has flushed nothing. */
+		/*
+		 * U41: the node's vote would not cover this WAL.  The primary ignores a standby that has flushed nothing.  Even
+		 * without a quorum its apply worker writes WAL, so replay always gets past the minimum recovery point.
+		 */
 		if (local_wal_is_rewind_unfinished())
 			memset(message + HEADER_BYTES + FLUSHED_OFFSET, 0, sizeof(XLogRecPtr));
 		else if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)

@@ -27,6 +27,7 @@
 #include "engines/physical/database_copies.h"
 #include "engines/physical/disk_space.h"
 #include "engines/physical/postmaster.h"
+#include "engines/physical/runaways.h"
 #include "engines/physical/statements.h"
 #include "libs/command/version.h"
 #include "serving/session/builtins.h"
@@ -131,6 +132,8 @@ static void begin_write(void)
 {
 	if (RecoveryInProgress() || XactReadOnly)
 		return;
+	physical_prepare_signals();
+	runaways_check_statement();
 	(void) term_begin_write("write");
 	/* SET outranks the server's override.  Without the counts, commit.c cannot tell whether the rows have gone to an unlogged table. */
 	if (!pgstat_track_counts)

@@ -27,6 +27,7 @@
 #include "engines/physical/postmaster.h"
 #include "engines/physical/rejoin.h"
 #include "engines/physical/replay.h"
+#include "engines/physical/runaways.h"
 #include "serving/term/term.h"
 #include "store/apply/log_segments.h"
 #include "store/shared/clock.h"
@@ -185,6 +186,8 @@ static long take_turn(void *state, bool has_new_settings)
 	WalKeeper *keeper = state;
 
 	disk_watch();
+	if (!RecoveryInProgress())
+		runaways_watch();
 	pg_atomic_write_u32(&physical_board->is_stopping, server_is_stopping());
 	if (!RecoveryInProgress() || HotStandbyActive())
 		postmaster_note_running();

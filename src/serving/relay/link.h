@@ -31,7 +31,7 @@ typedef struct Link
 	const char *failure;          /* why the last call returned false, as a sentence */
 	const char *hint;             /* set with it if another attempt would fail too */
 	bool is_full;                 /* the login found no free connection slot */
-	bool is_rejected;  /* the port is closed, or pg_hba.conf or the credentials have failed the login */
+	bool is_rejected;  /* the port is closed, or the login has failed for a reason that will recur */
 	bool has_answered; /* a process of the server has taken the connection */
 } Link;
 

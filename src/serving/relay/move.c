@@ -9,7 +9,6 @@
 #include "commands/dbcommands.h"
 #include "libpq/pqformat.h"
 #include "pgstat.h"
-#include "postmaster/postmaster.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "utils/inval.h"
@@ -179,9 +178,6 @@ static bool has_backend_crashed(void)
 	Link probe = {.term = backend.term, .address = backend.address, .deadline = clock_ms() + CRASH_PROBE_MS};
 	bool is_up;
 
-	/* The primary has the same setting, so its postmaster would have exited after a crash. */
-	if (!restart_after_crash)
-		return true;
 	pg_usleep(CRASH_PAUSE_US);
 	is_up = link_connect(&probe) && (link_request_tls(&probe) || request_time_left(probe.deadline) == 0);
 	link_close(&probe);

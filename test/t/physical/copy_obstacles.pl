@@ -38,10 +38,12 @@ ok($cluster->wait_for('the repair', sub { unreadable($primary) eq '0' }), 'healt
 	my $create = sub { $cluster->try($primary, "CREATE DATABASE $_[0] TEMPLATE template0 STRATEGY file_copy") };
 	$cluster->wait_for('all nodes to be ready', sub { $cluster->try($primary, 'SELECT verdict FROM paxos_health()', database => 'template1')->{out} eq 'healthy' });
 	unlike($create->('copied')->{err}, qr/wal_log/, 'a database is copied as requested');
-	$cluster->query($standby, 'SELECT pg_wal_replay_pause()');
+	mkdir(data($primary) . '/lost+found', 0) or die "mkdir: $!";
+	$cluster->permit_replacing($standby);
+	$cluster->wait_for_log($standby, qr/is cloning the primary/);
 	my $n = 0;
 	ok($cluster->wait_for('the notice', sub { $create->('logged' . $n++)->{err} =~ /using strategy "wal_log", because node $standby/ }),
-		'... but not while a node may be cloning');
+		'... but not while a node is cloning');
 	my $start = $cluster->query($primary, 'SELECT pg_current_wal_insert_lsn()');
 	$create->('measured');
 	is($cluster->query($primary, "SELECT pg_current_wal_insert_lsn() - '$start' > 1000000"), 't', '... when its pages go through the WAL');

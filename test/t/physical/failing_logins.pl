@@ -102,6 +102,20 @@ comes_to_report($cluster, $primary, "degraded $bad login .*to relay sessions.*ad
 $cluster->change('ALTER DATABASE shop RESET session_preload_libraries');
 comes_to_be_healthy($cluster, $primary);
 
+# The catalogs are the same on all nodes.  After the repair, a reload makes the others test that standby before they test the primary again.
+{
+	my $allow = sub { $cluster->query($primary, "ALTER DATABASE postgres ALLOW_CONNECTIONS $_[0]", database => 'shop') };
+	$allow->('false');
+	my $size = log_size($primary);
+	kill 'HUP', ($cluster->node($_)->pid_file)[0] for $cluster->ids;
+	sleep 15;
+	$allow->('true');
+	sleep 0.5;
+	$cluster->reload($good);
+	comes_to_be_healthy($cluster, $good, 'a database that was closed on all nodes');
+	unlike(log_since($primary, $size), qr/is ending this node's term/, '... causes no handover');
+}
+
 # ---------------------------------------------------------------- a primary that admits nobody
 
 {

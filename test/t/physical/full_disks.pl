@@ -44,10 +44,12 @@ subtest 'temporary files' => sub {
 	$cluster->query(1, "CREATE TABLESPACE scratch LOCATION ''");
 	my $directory = (glob $cluster->node(1)->data_dir . '/pg_tblspc/*/PG_*')[0] . '/pgsql_tmp';
 	mkdir $directory or die "mkdir: $!";
-	my $file = "$directory/pgsql_tmp1.0";
-	leave_free(1, 8, $file);
-	sleep 5;
-	unlink $file;
+	for my $file ("$directory/pgsql_tmp1.0", $cluster->node(1)->data_dir . '/base/5/t9_99999')
+	{
+		leave_free(1, 8, $file);
+		sleep 5;
+		unlink $file;
+	}
 	is(count_in_log(1, qr/ending this node's term/), 0, '... and the primary stays');
 	is(ask($report, 'INSERT INTO t VALUES (1)'), 'INSERT 0 1', '... as does the session');
 };
@@ -55,7 +57,17 @@ subtest 'temporary files' => sub {
 subtest 'a table that fills the disk' => sub {
 	leave_free($_, $_ == 1 ? 180 : 170) for $cluster->ids;
 	my $rows = "SELECT repeat('x', 700) FROM generate_series(1, 40000) AS g WHERE g % 100 <> 0 OR pg_sleep(0.04) IS NOT NULL";
+	my ($small, $loader) = map { $cluster->client(1) } 1, 2;
+	$loader->ask("BEGIN; CREATE TABLE loaded AS SELECT generate_series(1, 50000)");
+	$loader->ask('SELECT pg_advisory_xact_lock(1)');
+	$small->ask('BEGIN; INSERT INTO t VALUES (1)');
+	$small->send('SELECT pg_advisory_xact_lock(1)');
+	$cluster->wait_for_sessions(1, "wait_event = 'advisory'", 1);
 	is(ask($cluster->wire(3), "CREATE TABLE runaway WITH (fillfactor = 10) AS $rows"), '57014', 'is canceled');
+	is($loader->ask('INSERT INTO loaded VALUES (0)')->{state}, '53100', '... and a large transaction that was idle just then cannot go on');
+	$loader->ask('ROLLBACK');
+	is($small->await($cluster->patience)->{state}, '00000', '... but a small one can');
+	$small->ask('COMMIT');
 	$cluster->is_everywhere("SELECT to_regclass('runaway')", '', '... and rolled back on all nodes');
 	is(count_in_log($_, qr/could not extend file/), 0, "... before it has stopped replay on node $_, which has less room") for 2, 3;
 	unlink map { "$_/filler" } values %disks;
@@ -83,7 +95,8 @@ subtest 'an outage of the archive' => sub {
 	append_to_file("$archive/outage", '');
 	$write->() for 1, 2;
 	comes_to_report($cluster, 2, 'degraded 1 archiving .*refuse writes in about \d+ (s|minutes)', 'is announced with the time that is left');
-	is($cluster->try(1, 'INSERT INTO t SELECT length(pg_switch_wal()::text || pg_sleep(0.5)) FROM generate_series(1, 40)')->{state},
+	my $segment = "concat(pg_logical_emit_message(false, 'padding', repeat('x', 2000000)), pg_switch_wal(), pg_sleep(0.5))";
+	is($cluster->try(1, "INSERT INTO t SELECT length($segment) FROM generate_series(1, 40)")->{state},
 		'57014', 'a statement that goes on writing is canceled');
 	is(ask($writer, 'INSERT INTO t VALUES (2)'), '53100', 'writes are refused before the disk is full');
 	is(ask($writer, 'SELECT lo_creat(-1)'), '53100', '... also those of large objects');

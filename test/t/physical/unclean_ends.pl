@@ -134,7 +134,8 @@ unlink @files;
 	$cluster->rejoins($_), $cluster->kill($_) for $cluster->ids;
 	$cluster->start($cluster->ids);
 	$cluster->is_everywhere('TABLE near', 1, '... and all nodes crash after a change of its template', database => 'pattern');
-	unlike(join(' ', map { $cluster->rejoins($_) } $cluster->ids), qr/discard|clone/, '... which none takes for a reason to give up its data');
+	# A node that has more WAL than the winner rewinds, and only then may the copy cost it a clone.
+	unlike(join(',', map { $cluster->rejoins($_) } $cluster->ids), qr/(^|,)(discard|clone)/, '... which none takes for a reason to give up its data');
 }
 
 # ---------------------------------------------------------------- data checksums

@@ -112,7 +112,7 @@ struct steward_facts
 	struct wal_position received;
 	uint64_t received_ms; /* when WAL last arrived; now, while it is being written or replayed */
 	enum job_state clone;
-	bool needs_room;       /* the copy may not fit beside this node's data, but would fit in its place */
+	bool needs_room;       /* the copy does not fit beside this node's data, but may fit in its place */
 	bool has_just_rewound; /* or tried to, so another attempt should wait */
 	/* U41: the data is not consistent yet after a rewind, and the node has acknowledged nothing since that began. */
 	bool is_rewind_unfinished;
