@@ -7,7 +7,8 @@ use PaxosKV::Physical;
 use PaxosKV::Wire qw(query);
 use Test::More;
 
-my $cluster = PaxosKV::Physical->new(nodes => 2, conf => "max_locks_per_transaction = 10\n");
+# On a slow machine, snapshot conflicts would end sessions too.
+my $cluster = PaxosKV::Physical->new(nodes => 2, conf => "max_locks_per_transaction = 10\nhot_standby_feedback = on\n");
 $cluster->change('CREATE DATABASE doomed');
 $cluster->change(q{DO $$ BEGIN FOR i IN 1 .. 8000 LOOP
 	EXECUTE format('CREATE VIEW v%s AS SELECT', i);
