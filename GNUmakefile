@@ -36,9 +36,9 @@ check:
 $(CHECKS:%=check-%): check-%:
 	@tools/check $*
 
-#: make check-store    the tests of keys, on a library that is linked without the table engines
+#: make check-store    the tests of keys and of physical mode, on a library that is linked without the frozen engines
 check-store:
-	@WITHOUT_ENGINES=1 PROVE_TESTS='keys leases failover/leader_killed.pl' tools/check regress tap
+	@WITHOUT_ENGINES=1 PROVE_TESTS='keys leases failover/leader_killed.pl whole_server.pl waiting_commits.pl physical_health.pl moving_sessions.pl' tools/check regress tap
 
 #: make check-majors   the extension and its servers' tests on PostgreSQL 15 to 18, each in a tree of its own (as root;
 #:                     MAJORS="17 18" for some; tools/check-majors --quick for the core tests alone)

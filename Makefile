@@ -71,8 +71,8 @@ $(WIRE).o: override CFLAGS += -w
 
 -include $(DEPENDENCIES)
 
-# The library without the table engines, for make check-store.  The server loads it only if no symbol is missing.
-store-only.so: $(filter-out src/engines%,$(OBJS)) src/engines.c
+# The library without the frozen engines, for make check-store.  The server loads it only if no symbol is missing.
+store-only.so: $(filter-out src/frozen/% src/engines.o,$(OBJS)) src/engines.c
 	$(CC) $(CFLAGS) $(CPPFLAGS) -DWITHOUT_ENGINES -shared -o $@ $^ $(LDFLAGS) $(LDFLAGS_SL) $(SHLIB_LINK)
 
 # PostgreSQL looks for local_preload_libraries only in this directory.

@@ -1,15 +1,12 @@
 /*
- * engines.c - lists the table engines.  No other file outside src/engines names any.
+ * engines.c - lists the table engines.  No other file outside src/physical and src/frozen names any.
  *
- * The order is that of their parts in a snapshot, so it cannot change.  "make check-store" tests a library without any, which shows that the
- * store and serving stand alone.
+ * The order is that of their parts in a snapshot, so it cannot change.  "make check-store" tests a library without the frozen engines, which
+ * shows that the rest stands alone.
  */
 #include "postgres.h"
 
-#include "serving/term/replicator.h"
-#include "store/engine/controller.h"
-#include "store/engine/engine.h"
-#include "store/engine/hooks.h"
+#include "physical/engine.h"
 #include "store/shared/settings.h"
 
 const Controller *controller = NULL;
@@ -20,22 +17,17 @@ const TableEngine *const *table_engines = (const TableEngine *const[]){NULL};
 const EngineHooks *const *engine_hooks = (const EngineHooks *const[]){NULL};
 const Replicator *replicator = NULL;
 
-bool engines_choose(void)
-{
-	if (paxoskv_physical)
-		elog(ERROR, "this build of paxoskv has no physical mode");
-	return true;
-}
-
 #else
 
-#include "engines/engines.h"
+#include "frozen/engines.h"
 
 const TableEngine *const *table_engines =
 	(const TableEngine *const[]){&multiwriter_engine, &logical_engine, NULL};
 const EngineHooks *const *engine_hooks =
 	(const EngineHooks *const[]){&multiwriter_hooks, &logical_hooks, NULL};
 const Replicator *replicator = &logical_replicator;
+
+#endif
 
 /* Physical mode replicates the whole server, so it takes the place of the other engines. */
 bool engines_choose(void)
@@ -53,5 +45,3 @@ bool engines_choose(void)
 	controller = &physical_controller;
 	return true;
 }
-
-#endif

@@ -38,7 +38,7 @@ tap_jobs()
 
 all_tap_tests() { find "$top/test/t" -name '*.pl' -printf '%P\n' | sort; }
 
-# match_tap_tests NAME...: the paths below test/t that these names stand for.  A name is a path, a folder, a file name, or a
+# match_tap_tests NAME...: the paths below test/t that these names stand for.  A name is any part of a path, such as a folder, or a
 # file name with the number that it had up to version 0.3.0.
 match_tap_tests()
 {
@@ -47,7 +47,7 @@ match_tap_tests()
 	for name; do
 		name=${name#./} name=${name%/}
 		awk -F/ -v name="$name" 'BEGIN { file = name; sub(/^[0-9]+_/, "", file) }
-			$0 == name || $1 == name || $NF == file { print; found = 1 } END { exit !found }' <<<"$all" ||
+			index("/" $0 "/", "/" name "/") || $NF == file { print; found = 1 } END { exit !found }' <<<"$all" ||
 			{ say "error: test/t has no test or folder \"$name\"" >&2; return 1; }
 	done
 }

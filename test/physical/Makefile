@@ -1,4 +1,4 @@
-# The simulator of physical mode, around the code in src/engines/physical/rules.  Output goes to build/physical/, or to BUILD.
+# The simulator of physical mode, around the code in src/physical/rules.  Output goes to build/physical/, or to BUILD.
 #
 #   make check                          a short run, the scenarios and the planted bugs; the unit layer of "make check" runs this
 #   make run SEEDS=20000 SEED_BASE=0    more seeds
@@ -15,7 +15,7 @@ CFLAGS ?= -O2 -g1
 override LDFLAGS += -Wl,--gc-sections
 FLAGS := -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -ffunction-sections -I$(ROOT)/src -I.
 
-SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/engines/physical/rules/*.c)
+SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/physical/rules/*.c)
 SOURCES += $(ROOT)/src/paxos/config.c $(ROOT)/src/paxos/quorum.c $(ROOT)/src/libs/command/term_lease.c
 OBJECTS := $(SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o) $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 SCRIPT_ENV := BUILD='$(BUILD)' COMPILE='$(CC) $(FLAGS) $(CFLAGS) $(LDFLAGS)' OBJECTS='$(OBJECTS)'

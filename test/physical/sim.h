@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "engines/physical/rules/steward.h"
+#include "physical/rules/steward.h"
 #include "paxos/formation.h"
 
 #define NODES 7

@@ -1,7 +1,7 @@
 /*
  * primary_commit.c - sessions, the replay queue and the replay worker (M1, M3 to M8, M19, M20, M45 to M47).
  *
- * This follows capture/commit.c, capture/sequences.c and replay/worker.c of src/engines/logical, which need PostgreSQL.  A transaction locks and
+ * This follows capture/commit.c, capture/sequences.c and replay/worker.c of src/frozen/logical, which need PostgreSQL.  A transaction locks and
  * reads some rows, and overwrites each with its own id.  It also stores a number of the schema's one sequence.
  */
 #include "primary.h"

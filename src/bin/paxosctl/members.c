@@ -140,3 +140,15 @@ enum exit_status run_transfer_leader(struct session *session, const struct argum
 		return EXIT_NOT_DONE;
 	return request_value(session, arguments, &transfer);
 }
+
+enum exit_status run_transfer_primary(struct session *session, const struct arguments *arguments)
+{
+	const struct statement transfer = {
+		.query = {"SELECT @paxos_transfer_primary($1::integer) AS term", {arguments->words[0]}, 1},
+		.effect = EFFECT_ONCE,
+		.no_limit = true};
+
+	if (!check_number(arguments->words[0], "a node ID"))
+		return EXIT_NOT_DONE;
+	return request_value(session, arguments, &transfer);
+}

@@ -1,6 +1,6 @@
 package PaxosKV::Grammar;
 
-# Generates SQL from a grammar; test/t/primary/random_schemas.grammar explains the notation.
+# Generates SQL from a grammar; test/t/frozen/primary/random_schemas.grammar explains the notation.
 #
 #   my $generator = PaxosKV::Grammar->new(file => $path, seed => 1, query => sub { ... }, run => sub { ... });
 #   $generator->step;

@@ -1,6 +1,6 @@
 package PaxosKV::RandomSQL;
 
-# The objects and values for test/t/replicated/random_ddl_dml.grammar, whose statements have the same outcome on every correct server.
+# The objects and values for test/t/frozen/replicated/random_ddl_dml.grammar, whose statements have the same outcome on every correct server.
 #
 #   my $generator = PaxosKV::RandomSQL->new(file => $path, seed => 1, query => sub { ... });    # returns lines of tab-separated fields
 #   my $step = $generator->next_step;    # { action, is_ddl, statements => [ { sql, copy_data }, ... ] }

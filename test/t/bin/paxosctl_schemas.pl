@@ -1,4 +1,4 @@
-# paxosctl's commands for replicated schemas, and what the status shows of the primary and of replay.  primary/adoption.pl has
+# paxosctl's commands for replicated schemas, and what the status shows of the primary and of replay.  frozen/primary/adoption.pl has
 # the adoption of a whole database.
 
 use strict;

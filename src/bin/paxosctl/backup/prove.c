@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "backup.h"
-#include "inventory.h"
+#include "frozen/inventory.h"
 #include "progress.h"
 #include "query.h"
 #include "say.h"

@@ -17,7 +17,7 @@
 
 #include "backup.h"
 #include "child.h"
-#include "inventory.h"
+#include "frozen/inventory.h"
 #include "restore.h"
 #include "say.h"
 #include "scratch.h"

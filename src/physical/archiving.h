@@ -1,0 +1,22 @@
+/*
+ * archiving.h - keeps the WAL archive complete across changes of the primary (U26).
+ */
+#ifndef PAXOSKV_PHYSICAL_ARCHIVING_H
+#define PAXOSKV_PHYSICAL_ARCHIVING_H
+
+#include "postgres.h"
+
+#include "physical/rules/control.h"
+
+/* In the postmaster. */
+extern void archiving_install(void);
+/* For the steward, between writing the fillers and promoting: queues what earlier primaries may not have archived. */
+extern void archiving_take_over(const struct control *control);
+/* For the WAL keeper: publishes how far the primary's archiver has come. */
+extern void archiving_follow(void);
+/* Before an immediate shutdown of a primary.  The first call ends the current segment.  Returns whether that has been archived. */
+extern bool archiving_finish(void);
+/* Whether the archive lacks segments from before this term.  The primary may then need another node's copy of them. */
+extern bool archiving_has_earlier_wal(const struct control *control);
+
+#endif /* PAXOSKV_PHYSICAL_ARCHIVING_H */

@@ -1,0 +1,176 @@
+/*
+ * board.h - the shared memory of physical mode, in which PostgreSQL's WAL carries the whole server, and the log only decides who the
+ * primary is.  docs/internals/physical.md has the rules.
+ *
+ *	 rules/				the control state and all decisions; pure
+ *	 engine.c			the callbacks through which the store, serving and src/hooks.c use this folder
+ *	 board.c			shared memory, and the callbacks through which the consensus worker folds the control state
+ *	 steward_worker.c	gathers the facts for those decisions, and carries them out
+ *	 switchover.c		paxos_transfer_primary(), and the drain that precedes a transfer
+ *	 wal_keeper.c		retains WAL for the other members, and does whatever else may wait for a disk
+ *	 disk_space.c		full disks, the space that unarchived WAL takes, and the room for a clone
+ *	 runaways.c			stops the transactions that are about to fill a disk
+ *	 condition.c		what the health checks need to know about this node and the other members
+ *	 login_prober.c		makes the logins that a failover and the relay would need, at each other voter
+ *	 access.c			decides from their results which nodes the others could follow
+ *	 receiver.c			the WAL receiver's connection, and the fence
+ *	 replay.c			clears the way for replay, and estimates and limits its backlog
+ *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
+ *	 reserve.c			keeps WAL senders and a replication slot available for the members
+ *	 replay_locks.c		makes room for replay in a standby's lock table
+ *	 timelines.c		timeline history files, and promotion
+ *	 archiving.c		keeps the WAL archive complete across changes of the primary
+ *	 decoding.c			lets consumers of logical decoding continue after a failover
+ *	 commit.c			commits that only a quorum can end, and tickets in the WAL
+ *	 statements.c		which statements may run on this node
+ *	 postmaster.c		starts every server as a standby, and restarts it under the same process ID
+ *	 member_guard.c		keeps the data from being used or changed outside the cluster
+ *	 local_wal.c		finds a former primary's recovery point, and what a rewind would miss
+ *	 node_file.c		what a node remembers about its own data
+ *	 rejoin.c			rewinds the data directory, or replaces it with a clone
+ *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
+ *	 tablespaces.c		keeps the links in pg_tblspc in line with the cluster's tablespaces
+ *	 database_copies.c	keeps replay from copying a database whose source may have changed
+ *	 unreadable.c		finds the files that would make a rewind or a clone fail
+ *	 tunnel.c			runs pg_rewind and pg_basebackup against the primary, with the cluster's credentials
+ */
+#ifndef PAXOSKV_PHYSICAL_BOARD_H
+#define PAXOSKV_PHYSICAL_BOARD_H
+
+#include "postgres.h"
+
+#include "port/atomics.h"
+#include "storage/spin.h"
+
+#include "physical/rules/steward.h"
+#include "store/engine/controller.h"
+
+/* Each holds one command until that has been folded. */
+typedef enum Mailbox
+{
+	MAILBOX_STEWARD,
+	MAILBOX_TRANSFER,
+	MAILBOXES
+} Mailbox;
+
+/* U3: lets the WAL receiver connect once, to the primary of that term. */
+typedef struct Permit
+{
+	uint64 term; /* 0 if there is none */
+	struct wal_position reach;
+} Permit;
+
+typedef struct ReceiverBoard
+{
+	slock_t mutex;
+	int procno; /* NO_PROC unless a WAL receiver is running */
+	Permit permit;
+	uint64 n_fences; /* a connection ends when this changes */
+	bool is_parked;
+	bool is_streaming;
+	uint64 received_ms;
+	uint64 verdict_term;
+	enum stream_verdict verdict;
+	uint64 pings_asked;
+	uint64 pings_answered;
+	uint64 primary_lsn; /* the end of the primary's WAL, as of its last message */
+} ReceiverBoard;
+
+typedef struct Sender
+{
+	uint32 node_id; /* 0 if the entry is free */
+	pid_t pid;
+} Sender;
+
+typedef struct SendersBoard
+{
+	slock_t mutex;
+	uint64 term;    /* 0 while no sender is admitted */
+	uint32 only_id; /* if set, no other node is admitted */
+	uint32 voter_ids[PAXOS_MAX_MEMBERS];
+	int quorum; /* how many standbys among those have to acknowledge a commit */
+	Sender senders[PAXOS_MAX_MEMBERS];
+	uint64 earlier_quorum_lsn; /* of the voters that are no longer counted; protected by SyncRepLock */
+} SendersBoard;
+
+typedef struct PhysicalBoard
+{
+	uint64 life; /* constant */
+
+	/* Protected by the lock of the PrimaryBoard. */
+	struct control control; /* its term is 0 until the consensus worker has one */
+	uint64 first_slot;
+	bool is_posted[MAILBOXES];
+	struct control_command commands[MAILBOXES];
+	uint64 wanted_epoch; /* the configuration to which wanted_voters refers */
+	uint32 wanted_voters;
+	char trouble[256]; /* why this node does not stream, as a sentence */
+
+	/* Written by the steward. */
+	pg_atomic_uint32 has_steward_run;
+	pg_atomic_uint32 may_read; /* U13: as a standby */
+	pg_atomic_uint32 blocker;  /* the process that has made the last drain fail */
+	pg_atomic_uint32 is_cloning;
+
+	/* Written by the job that clones, and reset by the steward. */
+	pg_atomic_uint64 clone_lacks_bytes;
+	pg_atomic_uint32 clone_needs_room; /* see struct steward_facts */
+
+	/* Written by the startup process. */
+	pg_atomic_uint32 replay_procno; /* NO_PROC until replay has begun */
+
+	/* Written by the WAL keeper. */
+	pg_atomic_uint64 keep_lsn;     /* on a standby, also by replay */
+	pg_atomic_uint64 archived_lsn; /* the steward sets it first, at the promotion */
+	pg_atomic_uint64 missing_lsn;  /* only by the steward: this node lacks the unarchived WAL before that */
+	pg_atomic_uint32 is_disk_full; /* on the primary, only if a successor would have more room */
+	pg_atomic_uint32 refuses_writes;
+	pg_atomic_uint32 commit_delay_ms;
+	pg_atomic_uint32 is_stopping;
+
+	/* Written by the consensus worker: the last slot that has set a preference. */
+	pg_atomic_uint64 preference_slot;
+
+	pg_atomic_uint64 role_checked_ms;
+	ReceiverBoard receiver;
+	SendersBoard senders;
+} PhysicalBoard;
+
+extern PhysicalBoard *physical_board;
+
+extern void physical_board_attach(void);
+/* Returns a palloc'd copy. */
+extern struct control *physical_read_control(void);
+/* Returns false if the mailbox is still in use. */
+extern bool physical_post(Mailbox mailbox, const struct control_command *command);
+extern bool physical_is_posted(Mailbox mailbox);
+/* Returns the places of the members that answer. */
+extern uint32 physical_live_places(const struct control *control);
+
+/* U1: whether this life's first report has come back through the log.  Until then, the control state may be an old one. */
+extern bool physical_is_current(const struct control *control);
+
+static inline bool wait_is_of_class(uint32 wait_event, uint32 class)
+{
+	return wait_event >> 24 == class >> 24;
+}
+
+extern void physical_set_trouble(const char *sentence);
+/* Returns a palloc'd copy. */
+extern char *physical_read_trouble(void);
+
+/* See Controller. */
+extern void board_begin(const struct paxos_config *config);
+extern bool board_decode(const uint8 *bytes, uint32 length, uint64 *slot, struct paxos_config *config);
+extern uint32 board_encode(uint8 bytes[CONTROLLER_BYTES_MAX]);
+extern void board_fold(uint64 slot, const struct paxos_entry *entry);
+extern uint64 board_publish(uint64 first_slot);
+extern bool board_next_command(struct operation *operation);
+extern void board_command_is_done(void);
+extern void board_adjust_plan(struct plan_view *view);
+extern bool board_permits(const struct paxos_config *next);
+extern uint64 board_folded_slot(const struct paxos_id *store_id);
+extern bool board_has_earlier_keys(void);
+extern uint32 board_read_term(uint64 *term);
+
+#endif /* PAXOSKV_PHYSICAL_BOARD_H */

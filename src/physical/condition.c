@@ -1,0 +1,242 @@
+/*
+ * condition.c - measures this node's streaming and archiving for its vitals, and reads the other members' condition off the control state.
+ */
+#include "postgres.h"
+
+#include <sys/stat.h>
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
+#include "common/string.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/postmaster.h"
+#include "replication/slot.h"
+#include "storage/fd.h"
+#include "utils/timestamp.h"
+#include "utils/varlena.h"
+
+#include "base/host_port.h"
+#include "pg_compat.h"
+#include "physical/access.h"
+#include "physical/board.h"
+#include "physical/condition.h"
+#include "physical/disk_space.h"
+#include "physical/replay.h"
+#include "physical/unreadable.h"
+#include "serving/term/succession.h"
+#include "serving/term/term.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+#include "store/shared/storage_faults.h"
+
+#define ARCHIVE_STATUS XLOGDIR "/archive_status"
+#define ARCHIVE_CHECK_MS 1000
+#define ARCHIVE_STALL_S 60
+/* Samples are a sixteenth of the lag apart, so these cover hours. */
+#define LAG_SAMPLES 128
+
+/* ---------------------------------------------------------------- this node */
+
+/* Returns how long ago the primary reported the oldest position that this node has not replayed. */
+static uint64 measure_lag(uint64 target, uint64 replayed)
+{
+	static struct
+	{
+		uint64 lsn;
+		uint64 ms;
+	} samples[LAG_SAMPLES];
+	static int n = 0;
+	uint64 now_ms = clock_ms();
+	uint64 lag_ms;
+
+	while (n > 0 && (samples[0].lsn <= replayed || samples[0].lsn > target))
+		memmove(samples, samples + 1, --n * sizeof(samples[0]));
+	lag_ms = n > 0 ? now_ms - samples[0].ms : 0;
+	if (target > replayed && n < LAG_SAMPLES && (n == 0 || now_ms > samples[n - 1].ms + lag_ms / 16))
+	{
+		samples[n].lsn = target;
+		samples[n++].ms = now_ms;
+	}
+	return lag_ms >= REPORTED_LAG_MIN_MS ? lag_ms : 0;
+}
+
+/* The lag starts at zero with the server, however long the backlog is, so it counts only once the node has caught up. */
+static uint32 measure_standby(uint64 *lag_ms)
+{
+	static bool has_caught_up = false;
+	const struct control *control = physical_read_control();
+	int place = control_place(control, (uint32) paxoskv_node_id);
+	TimeLineID timeline;
+	XLogRecPtr replayed = GetXLogReplayRecPtr(&timeline);
+	bool streams;
+
+	SpinLockAcquire(&physical_board->receiver.mutex);
+	streams = physical_board->receiver.is_streaming && timeline == control->term && place >= 0;
+	SpinLockRelease(&physical_board->receiver.mutex);
+	*lag_ms = measure_lag(control_primary_lsn(control), replayed);
+	/* A node with failing storage never reports that it is ready. */
+	has_caught_up = streams && (has_caught_up || control_has_flag(control, place, REPORT_IS_READY) ||
+								(storage_is_failing() && replayed >= control_primary_lsn(control)));
+	if (streams)
+		return has_caught_up ? VITAL_STREAMS : VITAL_STREAMS | VITAL_CATCHES_UP;
+	return pg_atomic_read_u32(&physical_board->is_cloning) != 0 ? VITAL_CLONES : 0;
+}
+
+static bool has_unarchived_file(time_t ready_since)
+{
+	DIR *directory = AllocateDir(ARCHIVE_STATUS);
+	struct stat status;
+	bool found = false;
+
+	for (struct dirent *entry;
+		 !found && (entry = ReadDirExtended(directory, ARCHIVE_STATUS, DEBUG1)) != NULL;)
+		found = pg_str_endswith(entry->d_name, ".ready") &&
+				stat(psprintf(ARCHIVE_STATUS "/%s", entry->d_name), &status) == 0 &&
+				status.st_mtime <= ready_since;
+	(void) FreeDir(directory);
+	return found;
+}
+
+/*
+ * The statistics can outlast a restart, so only failures since the promotion count.  They miss a command that hangs, is killed or
+ * cannot be found, which shows only in the files that wait.
+ */
+static bool archiving_fails(TimestampTz promoted_at)
+{
+	static uint64 checked_ms = 0;
+	static bool fails = false;
+	time_t overdue = time(NULL) - ARCHIVE_STALL_S;
+	PgStat_ArchiverStats stats;
+
+	if (!XLogArchivingActive() || clock_ms() < checked_ms + ARCHIVE_CHECK_MS)
+		return fails;
+	checked_ms = clock_ms();
+	stats = *pgstat_fetch_stat_archiver();
+	pgstat_clear_snapshot();
+	if (stats.last_failed_timestamp > Max(stats.last_archived_timestamp, promoted_at))
+		fails = has_unarchived_file(time(NULL));
+	else
+		fails =
+			timestamptz_to_time_t(stats.last_archived_timestamp) <= overdue && has_unarchived_file(overdue);
+	return fails;
+}
+
+/* This worker holds the node's own slot, so that is active.  A synchronized copy follows its original, but keeps that mark after a promotion. */
+static void find_idle_slot(void)
+{
+	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetFlushRecPtr(NULL);
+	NameData name = {{0}};
+
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+		XLogRecPtr kept = slot->data.restart_lsn;
+
+		if (slot->in_use && slot->active_pid == 0 && !(RecoveryInProgress() && compat_slot_is_synced(slot)) &&
+			!compat_slot_is_invalid(slot) && kept != InvalidXLogRecPtr &&
+			kept + (uint64) max_wal_size_mb * 1024 * 1024 < end)
+			name = slot->data.name;
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	strlcpy(paxos_shared->state.vitals.idle_slot, NameStr(name), NAMEDATALEN);
+	LWLockRelease(paxos_shared->status_lock);
+}
+
+/* A standby streams even with the default of listen_addresses.  Behind paxoskv.sql_address there may be a proxy on this machine. */
+static bool listens_locally(void)
+{
+	struct host_port own = host_port_parse(term_own_sql_address());
+	bool is_enough = paxoskv_sql_address[0] != '\0' || host_is_loopback(pnstrdup(own.host, own.host_length));
+	List *hosts;
+	ListCell *cell;
+
+	(void) SplitGUCList(pstrdup(ListenAddresses), ',', &hosts);
+	foreach (cell, hosts)
+		if (is_enough || !host_is_loopback(lfirst(cell)))
+			return false;
+	return own.host_length > 0;
+}
+
+void condition_measure(void)
+{
+	static TimestampTz promoted_at = 0;
+	VitalsBoard *board = &paxos_shared->state.vitals;
+	uint32 vitals = listens_locally() ? VITAL_LISTENS_LOCALLY : 0;
+	uint64 lag_ms = 0;
+
+	if (RecoveryInProgress())
+	{
+		promoted_at = GetCurrentTimestamp();
+		vitals |= measure_standby(&lag_ms) | (replay_is_held() ? VITAL_REPLAY_BLOCKED : 0);
+		vitals_measure();
+	}
+	else if (archiving_fails(Max(promoted_at, PgStartTime)))
+		vitals |= VITAL_ARCHIVING_FAILS;
+	vitals |= access_own_vitals(physical_read_control());
+	if (disk_refuses_writes())
+		vitals |= VITAL_REFUSES_WRITES;
+	if (unreadable_prevents_clones())
+		vitals |= VITAL_HAS_UNREADABLE_FILE;
+	find_idle_slot();
+	pg_atomic_write_u32(&board->physical, vitals);
+	pg_atomic_write_u64(&board->replay_lag_ms, lag_ms);
+	pg_atomic_write_u64(&board->term_keeper_ms, clock_ms());
+}
+
+/* ---------------------------------------------------------------- any member */
+
+static MemberState state_of(const struct control *control, int place, uint32 vitals)
+{
+	const struct control_report *report = &control->nodes[place].report;
+
+	if (vitals == 0 || (physical_live_places(control) >> place & 1) == 0)
+		return control_has_diverged(control, place) ? MEMBER_REWINDING : MEMBER_DOWN;
+	if (control->config.members[place].node_id == control->primary_id)
+		return MEMBER_PRIMARY;
+	if ((vitals & VITAL_CLONES) != 0)
+		return MEMBER_CLONING;
+	if ((vitals & VITAL_STREAMS) != 0 && control->primary_id != 0 &&
+		!control_has_flag(control, place, REPORT_IS_CUT_OFF))
+		return (vitals & VITAL_CATCHES_UP) != 0 ? MEMBER_CATCHING_UP : MEMBER_STREAMING;
+	/* Without a primary to clone, the cluster may be waiting for this node's vote. */
+	if (control->primary_id == 0 && control_has_flag(control, place, REPORT_IS_DAMAGED))
+		return MEMBER_LOST_WAL;
+	/* Only a node that is fenced knows what it has. */
+	if (!control_has_flag(control, place, REPORT_VOTES | REPORT_IS_DAMAGED) ||
+		control_has_flag(control, place, REPORT_IS_REPLACEABLE))
+		return MEMBER_WAITING;
+	if (report->system_id == 0)
+		return MEMBER_FOREIGN_DATA;
+	if (control_has_flag(control, place, REPORT_IS_DAMAGED))
+		return MEMBER_LOST_WAL;
+	return control_has_diverged(control, place) ? MEMBER_REWINDING : MEMBER_WAITING;
+}
+
+WalMember condition_of_member(uint32 node_id, uint32 vitals)
+{
+	const struct control *control = physical_read_control();
+	int place = control_place(control, node_id);
+	uint64 end = control_primary_lsn(control);
+	const struct control_node *node;
+
+	if (place < 0)
+		return (WalMember){.state = vitals != 0 ? MEMBER_WAITING : MEMBER_DOWN};
+	node = &control->nodes[place];
+	return (WalMember){
+		.state = state_of(control, place, vitals),
+		.votes = ((control->voters.places & control->next_voters.places) >> place & 1) != 0 &&
+				 !succession_is_unwanted(node_id),
+		.has_position = end != 0 && node->floor.lsn != 0 && node->report.keep_lsn != 0,
+		.lag_bytes =
+			end - Min(end, node->report.position.lsn != 0 ? node->report.position.lsn : node->floor.lsn),
+		.retained_bytes = end - Min(end, node->report.keep_lsn),
+		.sql_address = node->report.address,
+		.login_obstacle = node_id != control->primary_id
+							  ? access_obstacle(control, physical_live_places(control), node_id)
+							  : NULL};
+}

@@ -1,0 +1,554 @@
+/*
+ * receiver.c - the WAL receiver's connection to the primary, and the fence.
+ *
+ * PostgreSQL's WAL receiver reaches its primary through a table of functions, which we replace in that process.  Our connection uses the
+ * cluster's credentials, and waits until the steward names a primary.  The startup process launches a receiver only when it has replayed
+ * all that pg_wal holds.  So one that is parked there proves both that nothing is being acknowledged, and that replay has ended.
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "replication/walreceiver.h"
+#include "storage/ipc.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+
+#include "base/host_port.h"
+#include "base/log_limit.h"
+#include "pg_compat.h"
+#include "physical/board.h"
+#include "physical/decoding.h"
+#include "physical/local_wal.h"
+#include "physical/node_file.h"
+#include "physical/receiver.h"
+#include "physical/senders.h"
+#include "physical/timelines.h"
+#include "serving/term/term.h"
+#include "store/client/replies.h"
+#include "store/client/request.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+
+#define RETRY_MIN_MS 10
+#define RETRY_MAX_MS 1000
+/* A type byte and a length. */
+#define HEADER_BYTES 5
+#define READ_BYTES (256 * 1024)
+/* The messages of the streaming replication protocol.  Two of them are followed by a position that matters here. */
+#define COPY_BOTH 'W'
+#define WAL_DATA 'w'
+#define KEEPALIVE 'k'
+#define STATUS_UPDATE 'r'
+#define WAL_END_OFFSET(type) ((type) == WAL_DATA ? 9 : 1)
+#define FLUSHED_OFFSET 9
+#define FEEDBACK 'h'
+#define CATALOG_XMIN_OFFSET 17
+
+struct WalReceiverConn
+{
+	Link link;
+	const struct control *control;
+	uint64 n_fences;
+	Reply reply;
+	struct wal_position start; /* of the current stream: its timeline, and how far replay had come */
+	uint64 ping;
+	StringInfoData input; /* its cursor is at the next message */
+	bool is_drained;      /* the last read has emptied the socket */
+};
+
+static WalReceiverConn connection;
+static walrcv_connect_fn next_connect;
+
+#define board (&physical_board->receiver)
+
+static XLogRecPtr get_lsn(const char *bytes)
+{
+	uint64 lsn;
+
+	memcpy(&lsn, bytes, sizeof(lsn));
+	return pg_ntoh64(lsn);
+}
+
+/* ---------------------------------------------------------------- connecting */
+
+static bool is_fenced(void)
+{
+	bool fenced;
+
+	ProcessWalRcvInterrupts();
+	SpinLockAcquire(&board->mutex);
+	fenced = board->n_fences != connection.n_fences;
+	SpinLockRelease(&board->mutex);
+	return fenced;
+}
+
+static bool await(Link *link)
+{
+	while (!is_fenced())
+	{
+		int events = WaitLatchOrSocket(MyLatch, link->awaited | WL_LATCH_SET | WL_EXIT_ON_PM_DEATH,
+									   link->socket, -1, WAIT_EVENT_LIBPQWALRECEIVER_RECEIVE);
+
+		ResetLatch(MyLatch);
+		if ((events & link->awaited) != 0)
+			return true;
+	}
+	return link_fail(link, "That node did not answer.");
+}
+
+static void pause_for(long ms)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,
+					 WAIT_EVENT_WAL_RECEIVER_WAIT_START);
+	ResetLatch(MyLatch);
+	ProcessWalRcvInterrupts();
+}
+
+/* A permit is good for one connection, because the position in it is out of date once WAL has arrived. */
+static Permit park(void)
+{
+	for (;;)
+	{
+		Permit permit;
+		bool was_parked;
+
+		SpinLockAcquire(&board->mutex);
+		permit = board->permit;
+		board->permit.term = 0;
+		was_parked = board->is_parked;
+		board->is_parked = permit.term == 0;
+		connection.n_fences = board->n_fences;
+		SpinLockRelease(&board->mutex);
+		if (permit.term != 0)
+			return permit;
+		if (!was_parked)
+			primary_wake(TERM_KEEPER);
+		pause_for(RETRY_MAX_MS);
+	}
+}
+
+static void report_failure(void)
+{
+	static struct log_limit failures;
+	const Link *link = &connection.link;
+
+	SpinLockAcquire(&board->mutex);
+	board->verdict = connection.reply.verdict;
+	board->verdict_term = connection.control->term;
+	SpinLockRelease(&board->mutex);
+	physical_set_trouble(psprintf("This node could not stream WAL from node %u. %s",
+								  connection.control->primary_id, link->failure));
+	if (connection.reply.verdict != VERDICT_NONE || log_limit_pass(&failures, clock_ms(), NULL))
+		ereport(
+			LOG,
+			(errcode(ERRCODE_CONNECTION_FAILURE),
+			 errmsg("paxoskv could not stream WAL from the primary, node %u", connection.control->primary_id),
+			 errdetail_internal("%s", link->failure), link->hint != NULL ? errhint("%s", link->hint) : 0));
+}
+
+/* Keeps trying until it has logged in, the primary has refused its WAL, or the steward has fenced it. */
+static bool log_in(Permit permit, MemoryContext memory)
+{
+	for (long pause_ms = RETRY_MIN_MS; !is_fenced(); pause_ms = Min(2 * pause_ms, RETRY_MAX_MS))
+	{
+		MemoryContextReset(memory);
+		connection.control = physical_read_control();
+		connection.link = (Link){.await = await};
+		connection.reply = (Reply){0};
+		if (connection.control->term != permit.term)
+			return false;
+		if (senders_dial(&connection.link, connection.control, &permit.reach, NULL, true) &&
+			senders_read_reply(&connection.link, &connection.reply) != 0)
+			return true;
+		link_close(&connection.link);
+		report_failure();
+		if (connection.reply.verdict != VERDICT_NONE)
+			return false;
+		for (uint64 due = clock_ms() + (uint64) pause_ms; request_time_left(due) > 0 && !is_fenced();)
+			pause_for(request_time_left(due));
+	}
+	return false;
+}
+
+/* The startup process launches another receiver. */
+pg_noreturn static void fail(void)
+{
+	if (!is_fenced())
+		report_failure();
+	proc_exit(0);
+}
+
+static char *describe_connection(WalReceiverConn *unused)
+{
+	return psprintf("paxoskv node %u", connection.control->primary_id);
+}
+
+static void describe_sender(WalReceiverConn *unused, char **host, int *port)
+{
+	const struct control *control = connection.control;
+	struct host_port address =
+		host_port_parse(control->nodes[control_place(control, control->primary_id)].report.address);
+
+	*host = pnstrdup(address.host, address.host_length);
+	*port = port_parse(address.port);
+}
+
+/* ---------------------------------------------------------------- reading */
+
+/*
+ * Returns false if the caller has to wait for the socket.  After a short read it does so without trying again, which saves a system call
+ * for each commit.  With TLS, a short read only means that a record has ended.
+ */
+static bool read_more(void)
+{
+	StringInfo input = &connection.input;
+	ssize_t n;
+
+	if (connection.is_drained)
+		return connection.is_drained = false;
+	input->len -= input->cursor;
+	memmove(input->data, input->data + input->cursor, (size_t) input->len);
+	input->cursor = 0;
+	enlargeStringInfo(input, READ_BYTES);
+	n = link_read(&connection.link, input->data + input->len, READ_BYTES);
+	if (n < 0 && !link_fail(&connection.link, "That node closed the connection."))
+		fail();
+	input->len += (int) n;
+	connection.is_drained = n > 0 && n < READ_BYTES && connection.link.ssl == NULL;
+	return n > 0;
+}
+
+/* Returns the type of the next message, or 0 if that has not arrived completely.  The body is valid until the next call. */
+static char read_message(StringInfo body)
+{
+	StringInfo input = &connection.input;
+
+	do
+	{
+		char *message = input->data + input->cursor;
+		int available = input->len - input->cursor - HEADER_BYTES;
+		uint32 length;
+
+		if (available < 0)
+			continue;
+		memcpy(&length, message + 1, sizeof(length));
+		if ((length = pg_ntoh32(length) - sizeof(length)) > (uint32) available)
+			continue;
+		*body = (StringInfoData){.data = message + HEADER_BYTES, .len = (int) length};
+		input->cursor += HEADER_BYTES + (int) length;
+		return message[0];
+	} while (read_more());
+	return 0;
+}
+
+/* ---------------------------------------------------------------- commands */
+
+/* Returns the reply's last value, or NULL.  *type is the message that has ended the reply. */
+static char *read_value(char *type)
+{
+	List *values = NIL;
+	StringInfoData body;
+
+	connection.reply = (Reply){.values = &values};
+	while ((*type = read_message(&body)) != REPLY_READY_FOR_QUERY && *type != COPY_BOTH)
+		if (*type == 0 ? !await(&connection.link)
+					   : !senders_take_message(&connection.link, *type, &body, &connection.reply))
+			fail();
+	connection.reply.values = NULL;
+	return values != NIL ? llast(values) : NULL;
+}
+
+static char *run_command(const char *command, char *type)
+{
+	if (!link_send(&connection.link, 'Q', command, (int) strlen(command) + 1))
+		fail();
+	return read_value(type);
+}
+
+/* The primary has admitted this node to the term, so it has the cluster's data, and writes on the term's timeline. */
+static char *identify_system(WalReceiverConn *unused, TimeLineID *timeline)
+{
+	*timeline = (TimeLineID) connection.control->term;
+	return psprintf(UINT64_FORMAT, connection.control->system_id);
+}
+
+/* A primary that was cloned has only its own history file, but that contains those of its ancestors. */
+static void read_history(WalReceiverConn *unused, TimeLineID timeline, char **name, char **content,
+						 int *length)
+{
+	char type;
+
+	*content = run_command(psprintf("TIMELINE_HISTORY " UINT64_FORMAT, connection.control->term), &type);
+	if (*content == NULL)
+		elog(ERROR, "the primary has sent no timeline history");
+	if (timeline != connection.control->term)
+		*content = timelines_derive_history(*content, timeline);
+	*length = (int) strlen(*content);
+	*name = palloc(MAXFNAMELEN);
+	TLHistoryFileName(*name, timeline);
+}
+
+/*
+ * If replay is waiting for the rest of a record, it asks for the segment of that rest.  But a new timeline overwrites the record, and
+ * PostgreSQL would panic for lack of that timeline's first segment.
+ */
+static bool start_streaming(WalReceiverConn *unused, const WalRcvStreamOptions *options)
+{
+	XLogRecPtr replayed = GetXLogReplayRecPtr(NULL);
+	XLogRecPtr start =
+		replayed != InvalidXLogRecPtr
+			? Min(options->startpoint, replayed - XLogSegmentOffset(replayed, wal_segment_size))
+			: options->startpoint;
+	char type;
+
+	connection.start = (struct wal_position){options->proto.physical.startpointTLI, replayed};
+	(void) run_command(
+		psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(start), connection.start.timeline),
+		&type);
+	SpinLockAcquire(&board->mutex);
+	board->is_streaming = true;
+	board->received_ms = boot_clock_ms();
+	SpinLockRelease(&board->mutex);
+	physical_set_trouble("");
+	return type != REPLY_READY_FOR_QUERY;
+}
+
+/* Naming the newest timeline makes the receiver fetch all history files at once. */
+static void end_streaming(WalReceiverConn *unused, TimeLineID *next)
+{
+	char type;
+
+	if (!link_send(&connection.link, 'c', "", 0))
+		fail();
+	(void) read_value(&type);
+	*next = (TimeLineID) connection.control->term;
+}
+
+static void disconnect(WalReceiverConn *unused)
+{
+	link_close(&connection.link);
+}
+
+/* ---------------------------------------------------------------- the stream */
+
+static void note_message(const StringInfoData *message)
+{
+	char type = message->data[0];
+	uint64 now_ms = boot_clock_ms();
+
+	if (message->len < WAL_END_OFFSET(type) + (int) sizeof(XLogRecPtr))
+		return;
+	SpinLockAcquire(&board->mutex);
+	board->primary_lsn = get_lsn(message->data + WAL_END_OFFSET(type));
+	if (type == WAL_DATA)
+		board->received_ms = now_ms;
+	else
+		board->pings_answered = Max(board->pings_answered, connection.ping);
+	SpinLockRelease(&board->mutex);
+}
+
+static int receive(WalReceiverConn *unused, char **bytes, pgsocket *socket)
+{
+	StringInfoData body;
+	char type;
+
+	*socket = connection.link.socket;
+	if (is_fenced())
+		proc_exit(0);
+	while ((type = read_message(&body)) != 0 && type != 'd' && type != 'c')
+	{
+		/* The primary ends the stream this way when it shuts down. */
+		if (type == REPLY_COMMAND_COMPLETE)
+			proc_exit(0);
+		if (!senders_take_message(&connection.link, type, &body, &connection.reply))
+			fail();
+	}
+	if (type != 'd')
+		return type == 0 ? 0 : -1;
+	note_message(&body);
+	*bytes = body.data;
+	return body.len;
+}
+
+/*
+ * U17: a sender breaks off only at the end of a record or of a page, so any other position is one at which replay can end.  The last byte of
+ * a status update asks for a keepalive.
+ */
+static void send_message(WalReceiverConn *unused, const char *bytes, int length)
+{
+	char message[64] = {'d'};
+	uint32 header = pg_hton32(length + sizeof(header));
+
+	if (HEADER_BYTES + length > (int) sizeof(message))
+		elog(ERROR, "unexpected message of %d bytes for the primary", length);
+	memcpy(message + 1, &header, sizeof(header));
+	memcpy(message + HEADER_BYTES, bytes, length);
+	if (bytes[0] == FEEDBACK)
+		decoding_divert_feedback(message + HEADER_BYTES + CATALOG_XMIN_OFFSET,
+								 connection.control->primary_id);
+	if (bytes[0] == STATUS_UPDATE)
+	{
+		XLogRecPtr flushed = get_lsn(bytes + FLUSHED_OFFSET);
+
+		/*
+		 * U41: the node's vote would not cover this WAL.  The primary ignores a standby that has flushed nothing.  Even
+		 * without a quorum its apply worker writes WAL, so replay always gets past the minimum recovery point.
+		 */
+		if (local_wal_is_rewind_unfinished())
+			memset(message + HEADER_BYTES + FLUSHED_OFFSET, 0, sizeof(XLogRecPtr));
+		else if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)
+			node_file_note((struct wal_position){connection.start.timeline, flushed});
+		SpinLockAcquire(&board->mutex);
+		if (board->pings_asked > connection.ping)
+			message[HEADER_BYTES + length - 1] = 1;
+		connection.ping = board->pings_asked;
+		SpinLockRelease(&board->mutex);
+	}
+	/* An exiting receiver must not wait for anything. */
+	if (!proc_exit_inprogress && !link_send_bytes(&connection.link, message, HEADER_BYTES + length))
+		fail();
+}
+
+/* ---------------------------------------------------------------- taking over the receiver */
+
+static void detach(int code, Datum argument)
+{
+	SpinLockAcquire(&board->mutex);
+	board->procno = NO_PROC;
+	board->is_parked = board->is_streaming = false;
+	SpinLockRelease(&board->mutex);
+}
+
+static void refuse_unknown_call(void)
+{
+	ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("paxoskv cannot run physical mode on this version of PostgreSQL"),
+					errdetail("The WAL receiver has called a function that paxoskv does not provide.")));
+}
+
+/* The workers of subscriptions use the same table. */
+static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_PARAMETERS, const char *name,
+										   char **error)
+{
+	static WalReceiverFunctionsType functions = {.walrcv_get_conninfo = describe_connection,
+												 .walrcv_get_senderinfo = describe_sender,
+												 .walrcv_identify_system = identify_system,
+												 .walrcv_readtimelinehistoryfile = read_history,
+												 .walrcv_startstreaming = start_streaming,
+												 .walrcv_endstreaming = end_streaming,
+												 .walrcv_receive = receive,
+												 .walrcv_send = send_message,
+												 .walrcv_disconnect = disconnect};
+	MemoryContext memory;
+
+	if (MyBackendType != B_WAL_RECEIVER)
+		return next_connect(conninfo, COMPAT_CONNECT_ARGUMENTS, name, error);
+	for (void (**entry)(void) = (void (**)(void)) & functions; (char *) entry < (char *) (&functions + 1);
+		 entry++)
+		if (*entry == NULL)
+			*entry = refuse_unknown_call;
+	WalReceiverFunctions = &functions;
+	before_shmem_exit(detach, (Datum) 0);
+	SpinLockAcquire(&board->mutex);
+	board->procno = compat_my_procno();
+	SpinLockRelease(&board->mutex);
+	initStringInfo(&connection.input);
+	memory = AllocSetContextCreate(TopMemoryContext, "paxoskv WAL receiver", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(memory);
+	while (!log_in(park(), memory))
+		continue;
+	return &connection;
+}
+
+void receiver_install(void)
+{
+	static WalReceiverFunctionsType functions;
+
+	load_file("libpqwalreceiver", false);
+	functions = *WalReceiverFunctions;
+	decoding_wrap_slot_sync(&functions);
+	next_connect = functions.walrcv_connect;
+	functions.walrcv_connect = connect_to_primary;
+	WalReceiverFunctions = &functions;
+}
+
+/* ---------------------------------------------------------------- for other processes */
+
+void receiver_fence(void)
+{
+	int procno;
+
+	SpinLockAcquire(&board->mutex);
+	board->permit.term = 0;
+	board->n_fences++;
+	procno = board->procno;
+	SpinLockRelease(&board->mutex);
+	shmem_wake_proc(procno);
+}
+
+void receiver_follow(uint64 term, struct wal_position reach)
+{
+	int procno;
+
+	SpinLockAcquire(&board->mutex);
+	board->permit = (Permit){term, reach};
+	procno = board->procno;
+	SpinLockRelease(&board->mutex);
+	shmem_wake_proc(procno);
+}
+
+bool receiver_describe(struct steward_facts *facts)
+{
+	ReceiverBoard copy;
+
+	SpinLockAcquire(&board->mutex);
+	copy = *board;
+	SpinLockRelease(&board->mutex);
+	facts->verdict = copy.verdict_term == facts->control->term ? copy.verdict : VERDICT_NONE;
+	facts->is_streaming = copy.is_streaming;
+	facts->received.lsn = GetWalRcvFlushRecPtr(NULL, &facts->received.timeline);
+	/* A slow or full disk here is no reason to blame the primary. */
+	facts->received_ms =
+		(copy.procno != NO_PROC && wait_is_of_class(shmem_wait_event_of(copy.procno), PG_WAIT_IO)) ||
+				pg_atomic_read_u32(&physical_board->is_disk_full) != 0
+			? facts->now_ms
+			: copy.received_ms;
+	return copy.is_parked && copy.permit.term == 0;
+}
+
+/* Returns the end of the WAL that the primary has sent, or 0. */
+static XLogRecPtr ping(uint64 deadline)
+{
+	XLogRecPtr lsn = 0;
+	uint64 number;
+
+	SpinLockAcquire(&board->mutex);
+	number = ++board->pings_asked;
+	SpinLockRelease(&board->mutex);
+	while (lsn == 0 && request_time_left(deadline) > 0)
+	{
+		WalRcvForceReply();
+		term_sleep(1);
+		SpinLockAcquire(&board->mutex);
+		lsn = board->pings_answered >= number ? board->primary_lsn : 0;
+		SpinLockRelease(&board->mutex);
+	}
+	return lsn;
+}
+
+/* A sender answers before it looks for new WAL, so only the second answer covers all that was committed before the call. */
+bool receiver_catch_up(uint64 deadline)
+{
+	XLogRecPtr lsn = ping(deadline) != 0 ? ping(deadline) : 0;
+
+	/* The primary's position can be in the middle of a record, which the next one completes. */
+	while (lsn != 0 && GetXLogReplayRecPtr(NULL) < lsn && request_time_left(deadline) > 0)
+		term_sleep(1);
+	AcceptInvalidationMessages();
+	return lsn != 0 && GetXLogReplayRecPtr(NULL) >= lsn;
+}

@@ -1,0 +1,419 @@
+/*
+ * switchover.c - chooses a successor, drains the primary's sessions for it, and implements paxos_transfer_primary().
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "postmaster/bgwriter.h"
+#include "replication/walsender.h"
+#include "storage/ipc.h"
+#include "storage/pmsignal.h"
+#include "storage/procsignal.h"
+#include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
+#include "utils/pgstat_internal.h"
+#include "utils/snapmgr.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
+
+#include "physical/access.h"
+#include "physical/board.h"
+#include "physical/switchover.h"
+#include "physical/tunnel.h"
+#include "libs/command/preference.h"
+#include "serving/term/drain.h"
+#include "serving/term/succession.h"
+#include "serving/term/term.h"
+#include "store/client/members.h"
+#include "store/client/request.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+#include "store/shared/storage_faults.h"
+#include "store/shared/workers.h"
+
+/* In units of paxoskv.commit_timeout: how long a transfer waits for open transactions, and for its successor. */
+#define TRANSFER_TIMEOUTS 3
+#define POLL_MS 5
+/* The shutdown checkpoint has to write the pages that were changed since the last checkpoint began, at most this long ago. */
+#define RECENT_CHECKPOINT_MS 1000
+
+/* ---------------------------------------------------------------- successors */
+
+/* Returns why that node could not take over at once, or NULL. */
+static const char *find_obstacle(const struct control *control, uint32 live, uint32 node_id)
+{
+	int place = control_place(control, node_id);
+
+	if (place < 0)
+		return "It is not a member of the cluster.";
+	if (((control->voters.places & control->next_voters.places) >> place & 1) == 0 ||
+		control->config.members[place].learner)
+		return "It is not a voting member.";
+	if ((live >> place & 1) == 0)
+		return "It is not reachable.";
+	if (node_id == control->primary_id)
+		return NULL;
+	if (succession_is_unwanted(node_id))
+		return "It is leaving the cluster or becoming a replica.";
+	if (!control_has_flag(control, place, REPORT_IS_READY))
+		return "It has not caught up with the primary.";
+	return access_obstacle(control, live, node_id);
+}
+
+static bool outranks(uint32 node_id, uint32 other_id)
+{
+	bool result;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	result = preference_outranks(&paxos_shared->members.declared, node_id, other_id);
+	LWLockRelease(paxos_shared->status_lock);
+	return result;
+}
+
+static uint64 life_of(const struct steward_facts *facts, uint32 node_id)
+{
+	int place = control_place(facts->control, node_id);
+
+	return place >= 0 && (facts->live >> place & 1) != 0 ? facts->control->nodes[place].report.life : 0;
+}
+
+/*
+ * G8: returns whether the node has been the best successor for long enough, without a restart.  Otherwise a node that keeps crashing would keep
+ * taking over.  A burst of writes makes any standby lag, so a lag restarts the wait only if it lasts just as long.  This has to be called in every
+ * turn, so that it notices an interruption.
+ */
+static bool has_proven_stable(const struct steward_facts *facts, uint32 node_id)
+{
+	static uint32 watched_id = 0;
+	static uint64 watched_life = 0;
+	static uint64 since_ms;
+	static uint64 ready_ms;
+	uint64 wait_ms = PREFERENCE_WAIT_TIMEOUTS * (uint64) paxoskv_election_timeout;
+	uint64 life = life_of(facts, node_id);
+
+	if (life != watched_life && watched_life != 0 && life_of(facts, watched_id) == watched_life &&
+		(node_id == 0 || outranks(watched_id, node_id)) && facts->now_ms < ready_ms + wait_ms)
+		return false;
+	if (life != watched_life)
+		since_ms = facts->now_ms;
+	watched_id = node_id;
+	watched_life = life;
+	ready_ms = facts->now_ms;
+	return life != 0 && facts->now_ms >= since_ms + wait_ms;
+}
+
+struct control_transfer switchover_find_relief(const struct steward_facts *facts)
+{
+	const struct control *control = facts->control;
+	/* The end of an override is folded before the new preference is applied, and the old ones must not count meanwhile. */
+	bool heeds_preferences = !control->is_pinned && pg_atomic_read_u64(&paxos_shared->applied_slot) >=
+														pg_atomic_read_u64(&physical_board->preference_slot);
+	uint32 best = 0;
+
+	for (uint32 i = 0; i < control->config.n_members; i++)
+	{
+		uint32 node_id = control->config.members[i].node_id;
+
+		if (node_id != facts->node_id && find_obstacle(control, facts->live, node_id) == NULL &&
+			(best == 0 || outranks(node_id, best)))
+			best = node_id;
+	}
+	/* U35: unlike a resignation, a transfer ensures that the node which the others can follow wins. */
+	if (succession_is_unwanted(facts->node_id) || access_is_primary_closed(control, facts->live, best))
+		return (struct control_transfer){best, CAUSE_LEAVING};
+	/* U36: a damaged standby does not count as ready, so the primary would not resign.  It can follow the successor all the same. */
+	if (facts->is_unfit && storage_is_only_damaged() &&
+		voters_have_majority(control->next_voters, facts->senders))
+		return (struct control_transfer){best, CAUSE_LEAVING};
+	if (has_proven_stable(facts, best) && heeds_preferences && outranks(best, facts->node_id))
+		return (struct control_transfer){best, CAUSE_PREFERENCE};
+	return (struct control_transfer){0};
+}
+
+/* ---------------------------------------------------------------- draining */
+
+static uint64 requested_ms;
+static uint64 held_ms; /* since when sessions are being held, or 0 */
+
+static struct
+{
+	uint64 requested_ms;
+	XLogRecPtr lsn; /* at that time */
+} checkpoint;
+
+static void request_checkpoint(uint64 now_ms)
+{
+	checkpoint.requested_ms = now_ms;
+	checkpoint.lsn = GetFlushRecPtr(NULL);
+	RequestCheckpoint(CHECKPOINT_FORCE | CHECKPOINT_IMMEDIATE);
+}
+
+/* U23: the shutdown checkpoint falls into the pause.  Each checkpoint before it leaves less for the next, unless the disk is too slow. */
+static bool is_checkpoint_recent(const struct steward_facts *facts)
+{
+	if (facts->now_ms > requested_ms + (uint64) paxoskv_commit_timeout)
+		return true;
+	if (facts->keep_lsn < checkpoint.lsn)
+		return false;
+	if (facts->now_ms <= checkpoint.requested_ms + RECENT_CHECKPOINT_MS)
+		return true;
+	request_checkpoint(facts->now_ms);
+	return false;
+}
+
+/* If the election needs this node's vote, the pause lasts until it has restarted.  So a voter that is restarting itself gets time to return. */
+static bool is_ready(const struct steward_facts *facts)
+{
+	return find_obstacle(facts->control, facts->live, facts->control->transfer.successor) == NULL &&
+		   (facts->control->next_voters.size < 3 ||
+			steward_is_dispensable(facts->control, facts->live, facts->node_id) ||
+			facts->now_ms > requested_ms + 2 * (uint64) paxoskv_election_timeout) &&
+		   is_checkpoint_recent(facts);
+}
+
+/* Sessions do not log in at the successor in advance, because that is still a standby. */
+void switchover_begin_drain(const struct steward_facts *facts)
+{
+	requested_ms = facts->now_ms;
+	held_ms = 0;
+	request_checkpoint(facts->now_ms);
+	drain_begin_preparing(facts->control->transfer.successor);
+}
+
+enum job_state switchover_drain(const struct steward_facts *facts)
+{
+	const struct control *control = facts->control;
+	uint64 limit_ms = (uint64) paxoskv_commit_timeout;
+
+	if (held_ms != 0 && drain_back_off(limit_ms))
+		held_ms = 0;
+	else if (held_ms == 0 && drain_await_transactions(is_ready(facts)))
+		held_ms = facts->now_ms;
+	pg_atomic_write_u32(&physical_board->blocker, drain_blocker());
+	if (held_ms != 0 && !drain_has_work(limit_ms))
+		return JOB_DONE;
+	if (held_ms != 0)
+		return facts->now_ms > held_ms + limit_ms ? JOB_FAILED : JOB_PENDING;
+	/* The caller of a request has its own time limit. */
+	return drain_is_futile() || (control->transfer.cause != CAUSE_REQUEST &&
+								 facts->now_ms > requested_ms + TRANSFER_TIMEOUTS * limit_ms)
+			   ? JOB_FAILED
+			   : JOB_PENDING;
+}
+
+/* A session that is held sends its state to its relay when it wakes up, which a termination would prevent. */
+bool switchover_has_sessions(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+		if (pg_atomic_read_u32(&primary_board->backends[i].pid) != 0 &&
+			pg_atomic_read_u32(&primary_board->backends[i].phase) == SESSION_HELD)
+			return true;
+	return false;
+}
+
+/* ---------------------------------------------------------------- a caller on the former primary */
+
+/* If the election needs this node's vote, the session has to end first. */
+static bool may_outlast_shutdown(const struct control *control)
+{
+	return !RecoveryInProgress() && control->former_shuts_down && MyProcPort != NULL &&
+		   steward_is_dispensable(control, physical_live_places(control), (uint32) paxoskv_node_id);
+}
+
+/* This runs in a signal handler. */
+static void end_if_idle(void)
+{
+	if (!proc_exit_inprogress &&
+		(MyProc->wait_event_info == WAIT_EVENT_CLIENT_READ || whereToSendOutput == DestNone))
+		ProcDiePending = InterruptPending = true;
+}
+
+/*
+ * The successor cannot take over before the shutdown checkpoint, which waits for all sessions to end, but not for WAL senders.  So the caller
+ * passes for one of those until it has its result.  Like a logical sender, it only reads meanwhile.
+ */
+static void outlast_shutdown(void)
+{
+	pqsignal(SIGTERM, SIG_IGN);
+	ProcDiePending = false;
+	ExitOnAnyError = true;
+	am_walsender = true;
+	MarkPostmasterChildWalSender();
+	am_walsender = false;
+	SendPostmasterSignal(PMSIGNAL_ADVANCE_STATE_MACHINE);
+	enable_timeout_every(RegisterTimeout(USER_TIMEOUT, end_if_idle), GetCurrentTimestamp(), 10 * POLL_MS);
+}
+
+/*
+ * This node's consensus worker is gone, so the caller asks the successor itself.  That admits the login only as the primary of the term, and
+ * runs a COPY only once it serves.
+ */
+static bool ask_successor(struct control *control, uint32 node_id)
+{
+	uint64 deadline = request_deadline();
+	List *none;
+	bool serves;
+
+	while (!(serves = tunnel_query_member(control, node_id, "COPY (SELECT WHERE false) TO STDOUT", &none)) &&
+		   request_time_left(deadline) > 0)
+		term_sleep(20 * POLL_MS);
+	/* The statistics have been saved, so this session's are lost.  Only PostgreSQL's assertions would mind that, by this flag. */
+	pgStatLocal.shmem->is_shutdown = false;
+	control->primary_id = serves ? node_id : 0;
+	return serves;
+}
+
+/* ---------------------------------------------------------------- paxos_transfer_primary() */
+
+/* Sleeps, and updates the caller's copy of the control state.  Returns false at the deadline. */
+static bool look_again(struct control **control, uint64 deadline)
+{
+	term_sleep(POLL_MS);
+	/* The caller may be holding off interrupts, and a DROP DATABASE or its replay would then hold up the transfer until it times out. */
+	if (ProcSignalBarrierPending)
+		ProcessProcSignalBarrier();
+	pfree(*control);
+	*control = physical_read_control();
+	return request_time_left(deadline) > 0;
+}
+
+/* Returns whether the command has been folded in time. */
+static bool submit(struct control **control, uint64 term, uint32 successor)
+{
+	struct control_command command = {CONTROL_TRANSFER, .report.term = term,
+									  .transfer = {successor, CAUSE_REQUEST}};
+	uint64 deadline = request_deadline();
+
+	while (!physical_post(MAILBOX_TRANSFER, &command))
+		if (!look_again(control, deadline))
+			return false;
+	while (physical_is_posted(MAILBOX_TRANSFER))
+		if (!look_again(control, deadline))
+			return false;
+	(void) look_again(control, deadline);
+	return true;
+}
+
+/* U1: after a restart, the control state can be outdated until it includes a report that this server has made since. */
+/* A node that has only just joined the term needs a moment to report that it is ready. */
+static struct control *check_transfer(uint32 node_id)
+{
+	struct control *control = physical_read_control();
+	uint64 deadline = clock_ms() + (uint64) Min(paxoskv_commit_timeout, paxoskv_primary_timeout);
+	const char *obstacle;
+
+	if (term_of_transaction() != 0 || TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
+	do
+		obstacle = !physical_is_current(control) ? "This node has not caught up with the log."
+				   : !control->is_established    ? "The cluster has no primary at the moment."
+				   : control->transfer.successor != 0 && control->transfer.successor != node_id
+					   ? "A transfer to another node is under way."
+					   : find_obstacle(control, physical_live_places(control), node_id);
+	while (obstacle != NULL && control_place(control, node_id) >= 0 && look_again(&control, deadline));
+	if (obstacle != NULL)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u cannot become the primary now", node_id),
+						errdetail("%s Nothing was changed.", obstacle),
+						errhint("See paxoskv.nodes for the state of each node.")));
+	return control;
+}
+
+/* Returns whether the outcome is known.  The primary's resignation names the request, so the log decides between it and a withdrawal. */
+static bool await_resignation(struct control **control, uint32 node_id)
+{
+	uint64 deadline = clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout;
+	uint64 term = (*control)->term;
+
+	if (!submit(control, term, node_id))
+		return false;
+	while ((*control)->term == term && (*control)->transfer.successor == node_id && !QueryCancelPending &&
+		   !ProcDiePending)
+		if (!look_again(control, deadline))
+			break;
+	if ((*control)->term == term && (*control)->transfer.successor == node_id && !submit(control, term, 0))
+		return false;
+	return (*control)->term != term || (*control)->transfer.successor != node_id;
+}
+
+/* Returns whether the next primary serves.  The caller's own node should know it too, if it can. */
+static bool await_successor(struct control **control)
+{
+	uint64 deadline = request_deadline();
+
+	while (!(*control)->is_established || pg_atomic_read_u64(&primary_board->term) < (*control)->term)
+		if (!look_again(control, deadline))
+			break;
+	return (*control)->is_established;
+}
+
+/*
+ * U4: on a standby, the caller's snapshot would hold up replay, so that the election would have to cancel it.  A statement that reads no
+ * table has no use for that snapshot.
+ */
+static void release_snapshot(void)
+{
+	const PlannedStmt *plan = ActivePortal != NULL ? PortalGetPrimaryStmt(ActivePortal) : NULL;
+
+	if (!RecoveryInProgress() || IsTransactionBlock() || statement_nesting != 1 || plan == NULL ||
+		plan->relationOids != NIL)
+		return;
+	InvalidateCatalogSnapshot();
+	MyProc->xmin = InvalidTransactionId;
+}
+
+pg_noreturn static void report_failure(uint32 node_id, const struct control *control, bool is_unchanged)
+{
+	const char *obstacle = find_obstacle(control, physical_live_places(control), node_id);
+	uint32 blocker = term_is_ours() ? pg_atomic_read_u32(&physical_board->blocker) : 0;
+
+	if (obstacle == NULL && blocker != 0)
+		obstacle = psprintf("Process %u on node %d did not finish its transaction in time.", blocker,
+							paxoskv_node_id);
+	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					errmsg("node %u did not become the primary", node_id),
+					is_unchanged
+						? errdetail("%s The primary and its sessions are unchanged.",
+									obstacle != NULL ? obstacle : "Open transactions did not finish in time.")
+						: errdetail("Node %u has taken over instead.", control->primary_id),
+					errhint("Look for long transactions in pg_stat_activity on the primary, or increase "
+							"paxoskv.commit_timeout in this session.")));
+}
+
+uint64 switchover_request(uint32 node_id)
+{
+	ErrorContextCallback unknown_outcome = {
+		error_context_stack, client_mark_transfer_unknown,
+		psprintf("The transfer could not be withdrawn for certain, so node %u may still become the primary.",
+				 node_id)};
+	struct control *control = check_transfer(node_id);
+	uint64 former_term = control->term;
+	bool is_known;
+	bool outlasts;
+
+	term_unbind_session();
+	release_snapshot();
+	error_context_stack = &unknown_outcome;
+	HOLD_INTERRUPTS();
+	is_known = await_resignation(&control, node_id);
+	if ((outlasts = control->term != former_term && may_outlast_shutdown(control)))
+		outlast_shutdown();
+	RESUME_INTERRUPTS();
+	if (!is_known || (control->term != former_term &&
+					  !(outlasts ? ask_successor(control, node_id) : await_successor(&control))))
+		ereport(ERROR, (errmsg("timed out waiting for node %u to become the primary", node_id)));
+	error_context_stack = unknown_outcome.previous;
+	if (control->primary_id == node_id)
+	{
+		/* A cancel request has come too late. */
+		QueryCancelPending = false;
+		return control->term;
+	}
+	CHECK_FOR_INTERRUPTS();
+	report_failure(node_id, control, control->term == former_term);
+}

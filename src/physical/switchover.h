@@ -1,0 +1,22 @@
+/*
+ * switchover.h - transfers the primary on purpose: on request, for a preference, or because its node is leaving.
+ */
+#ifndef PAXOSKV_PHYSICAL_SWITCHOVER_H
+#define PAXOSKV_PHYSICAL_SWITCHOVER_H
+
+#include "postgres.h"
+
+#include "physical/rules/steward.h"
+
+/* For the primary's steward.  Returns the transfer that the declared membership calls for, if any. */
+extern struct control_transfer switchover_find_relief(const struct steward_facts *facts);
+/* See ACTION_BEGIN_DRAIN and ACTION_DRAIN. */
+extern void switchover_begin_drain(const struct steward_facts *facts);
+extern enum job_state switchover_drain(const struct steward_facts *facts);
+/* See steward_facts.has_sessions. */
+extern bool switchover_has_sessions(void);
+
+/* See Replicator.transfer. */
+extern uint64 switchover_request(uint32 node_id);
+
+#endif /* PAXOSKV_PHYSICAL_SWITCHOVER_H */

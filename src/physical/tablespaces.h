@@ -1,0 +1,18 @@
+/*
+ * tablespaces.h - keeps this node's links in pg_tblspc in line with the cluster's tablespaces.
+ */
+#ifndef PAXOSKV_PHYSICAL_TABLESPACES_H
+#define PAXOSKV_PHYSICAL_TABLESPACES_H
+
+#include "postgres.h"
+
+#define TABLESPACES "pg_tblspc"
+
+/* Returns where this node keeps a tablespace that the primary has at "path", or NULL if another server uses that directory. */
+extern char *tablespace_locate(Oid tablespace, const char *path);
+extern bool tablespaces_share_directory(void);
+/* Removes the links of any CREATE TABLESPACE that has not committed, as when its primary has failed.  Call this in a transaction. */
+extern void tablespaces_drop_aborted(void);
+extern void tablespaces_wrap_redo(void);
+
+#endif /* PAXOSKV_PHYSICAL_TABLESPACES_H */

@@ -1,0 +1,31 @@
+/*
+ * timelines.h - timeline history files and promotion, such that each term has the timeline of its number (U6, U7).
+ *
+ * PostgreSQL finds the newest timeline by probing for consecutive history files, and promotes to the first number without one.  So a term
+ * that never wrote any WAL needs a *filler*: a history file without entries.
+ */
+#ifndef PAXOSKV_PHYSICAL_TIMELINES_H
+#define PAXOSKV_PHYSICAL_TIMELINES_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+
+#include "physical/rules/control.h"
+
+/* Before recovery begins, which would take a filler for its target. */
+extern void timelines_drop_last_fillers(void);
+/* Deletes the WAL segments and history files of all later timelines. */
+extern void timelines_forget_after(TimeLineID timeline);
+/* Returns the history file of an earlier timeline, given that of a later one: a part of it, or else a filler. */
+extern char *timelines_derive_history(const char *history, TimeLineID timeline);
+/* U8: on the primary, whether WAL that ends there is a prefix of its own. */
+extern bool timelines_contain(struct wal_position position);
+
+/* Makes pg_promote() and "pg_ctl promote" fail. */
+extern void timelines_block_promotion(void);
+/* Makes the next promotion take that timeline. */
+extern void timelines_skip_to(TimeLineID parent, TimeLineID timeline);
+extern void timelines_promote(void);
+
+#endif /* PAXOSKV_PHYSICAL_TIMELINES_H */
