@@ -126,6 +126,12 @@ kill_tree()
 	kill "$1" 2>/dev/null
 }
 
+source_checksums()
+{
+	(cd "$top" && find Makefile paxoskv.control sql src -type f ! -name '*.[od]' ! -name '*.bc' ! -name '*.so' \
+		! -name '*.pb-c.*' -exec cksum {} +)
+}
+
 # stage_sources DIRECTORY: a copy of what the extension is built from.  What was built there before stays, so that make
 # has only the changes to do; a build in it neither uses nor touches what somebody built in the clone for another server.
 # A file that differs is new there, whatever its time: it may have changed here while an earlier build ran.
@@ -136,8 +142,7 @@ stage_sources()
 	(cd "$1" && find . -name '*.[ch]' ! -name '*.pb-c.*' -o -name '*.sql') | while IFS= read -r file; do
 		[ -e "$top/$file" ] || rm -f "$1/$file"
 	done
-	(cd "$top" && find Makefile paxoskv.control sql src -type f ! -name '*.[od]' ! -name '*.bc' ! -name '*.so' \
-		! -name '*.pb-c.*' -exec cksum {} + >"$1/sources") || return 1
+	source_checksums >"$1/sources" || return 1
 	(cd "$1" && cut -d ' ' -f 3- sources | xargs -d '\n' cksum 2>/dev/null | grep -vxFf - sources) | cut -d ' ' -f 3- |
 		(cd "$top" && xargs -r -d '\n' cp --parents -t "$1")
 }
