@@ -220,3 +220,23 @@ print_counts()
 {
 	awk '{ passed += $4; failed += $5 } END { printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }' "$results/steps"
 }
+
+# search_shares SECONDS HISTORY STEPS: prints "NAME SHARE SECONDS" for each part of the search that fits into this time.  The shares are in
+# proportion to the rates of failures, except that the frozen engines get at most a fifth.  The yield in the table weighs as much as ten hours
+# of the history.  A part that has not passed in this search would probably fail again for the same reason, and is left out.
+search_shares()
+{
+	part_rows | awk -v left="$1" -v prior=10 -v history="$2" -v steps="$3" '
+		FILENAME == history { hours[$2] += $4 / 3600; failures[$2] += $3 == "FAILED"; next }
+		FILENAME == steps { if ($2 != "ok") spent[$1]; next }
+		$7 != "-" && $3 <= left && !($1 in spent) {
+			name[++n] = $1
+			seconds[n] = $3
+			frozen[n] = $7 ~ /f$/
+			sum[frozen[n]] += rate[n] = ($7 / 100 * prior + failures[$1]) / (prior + hours[$1])
+		}
+		END {
+			scale = sum[1] > sum[0] / 4 ? sum[0] / 4 / sum[1] : 1
+			for (i = 1; i <= n; i++) print name[i], rate[i] * (frozen[i] ? scale : 1), seconds[i]
+		}' "$2" "$3" -
+}
