@@ -3,29 +3,22 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_db_role_setting.h"
-#include "storage/lmgr.h"
-
 #include "frozen/engines.h"
+#include "frozen/health_checks.h"
 #include "frozen/logical/board.h"
 #include "frozen/logical/capture/move.h"
 #include "frozen/logical/capture/reads.h"
 #include "frozen/logical/capture/sequences.h"
 #include "frozen/logical/catalogs/type_oids.h"
 #include "frozen/logical/copies/snapshot.h"
-#include "frozen/logical/keeper/analyzer.h"
-#include "frozen/logical/keeper/blockers.h"
 #include "frozen/logical/keeper/comparison.h"
-#include "frozen/logical/keeper/healing.h"
-#include "frozen/logical/keeper/pacing.h"
 #include "frozen/logical/keeper/recovery.h"
 #include "frozen/logical/login_changes.h"
 #include "frozen/logical/objects.h"
 #include "frozen/logical/replay/direct.h"
 #include "frozen/logical/replay/enqueue.h"
 #include "frozen/logical/replay_queue.h"
-#include "frozen/logical/role_list.h"
-#include "serving/guard/guard_setting.h"
+#include "frozen/term/succession.h"
 
 /* ---------------------------------------------------------------- the store */
 
@@ -81,67 +74,15 @@ static bool role_is_shared(const char *name)
 	return objects_contain(LISTED_ROLE, name);
 }
 
-static void take_turn(const TermView *view, uint64 heard_ms)
-{
-	analyzer_tend();
-	blockers_cancel(view, heard_ms);
-}
-
-static void maintain_logins(void)
-{
-	role_list_publish();
-	/* Dropping the extension also empties the list of schemas, and must not remove the guard. */
-	if (ConditionalLockRelationOid(DbRoleSettingRelationId, ShareRowExclusiveLock) &&
-		objects_are_replicated())
-		guard_setting_update(true);
-}
-
-static void do_chore(Chore chore)
-{
-	switch (chore)
-	{
-		case CHORE_WATCH:
-			checker_schedule();
-			healing_remember();
-			break;
-		case CHORE_LOGINS:
-			maintain_logins();
-			break;
-		case CHORE_HEAL:
-			healing_take_turn();
-			break;
-	}
-}
-
-/* A paxos_replicate() that is still running holds the DDL lock. */
-static bool lock_if_unused(void)
-{
-	return !objects_are_replicated() && ddl_lock(ShareLock, false) && !objects_are_replicated();
-}
-
-static void pace(const NodeReport *successor, bool is_awaited)
-{
-	if (successor != NULL)
-		pacing_follow(successor, is_awaited);
-	else
-		pg_atomic_write_u32(&logical_board->is_paced, 0);
-}
-
 const Replicator logical_replicator = {
 	.has_data = objects_are_replicated,
 	.role_is_shared = role_is_shared,
 	.role_is_stale = login_changes_are_pending,
-	.find_local_roles = relay_roles_find_local,
 	.type_is_shared = type_oid_is_chosen,
-	.is_outvoted = checker_is_outvoted,
 	.save_draws = drawn_numbers_save,
 	.restore_draws = drawn_numbers_restore,
 	.has_draws = drawn_numbers_exist,
-	.take_turn = take_turn,
-	.do_chore = do_chore,
-	.lock_if_unused = lock_if_unused,
-	.stop_slot = recovery_stop_slot,
-	.finish_term = moved_sequences_finish_term,
-	.report_costs = pacing_report_costs,
-	.pace = pace,
+	.transfer = succession_transfer,
+	.check_health = primary_check_health,
+	.describe_successor = primary_describe_successor,
 };

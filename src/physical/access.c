@@ -9,7 +9,7 @@
 #include "access/xlogrecovery.h"
 
 #include "physical/access.h"
-#include "serving/term/succession.h"
+#include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/logins.h"
 #include "store/shared/settings.h"
@@ -165,7 +165,7 @@ const char *access_obstacle(const struct control *control, uint32 live, uint32 n
 	if ((failing | pending) != 0 && !voters_have_majority(control->next_voters, live & ~(failing | pending)))
 		return explain(control, failing != 0 ? failing : pending, node_id);
 	excused = voters_that(cannot_stream, control, live, control->primary_id);
-	if (succession_is_unwanted(control->primary_id) || voters_have_majority(control->next_voters, excused))
+	if (term_node_is_unwanted(control->primary_id) || voters_have_majority(control->next_voters, excused))
 		excused |= control_bit_of(control, control->primary_id);
 	if (voters_that(cannot_open_session, control, live, control->primary_id) != 0)
 		refused = 0;

@@ -25,7 +25,6 @@
 #include "physical/disk_space.h"
 #include "physical/replay.h"
 #include "physical/unreadable.h"
-#include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -230,7 +229,7 @@ WalMember condition_of_member(uint32 node_id, uint32 vitals)
 	return (WalMember){
 		.state = state_of(control, place, vitals),
 		.votes = ((control->voters.places & control->next_voters.places) >> place & 1) != 0 &&
-				 !succession_is_unwanted(node_id),
+				 !term_node_is_unwanted(node_id),
 		.has_position = end != 0 && node->floor.lsn != 0 && node->report.keep_lsn != 0,
 		.lag_bytes =
 			end - Min(end, node->report.position.lsn != 0 ? node->report.position.lsn : node->floor.lsn),

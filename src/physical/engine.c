@@ -156,19 +156,9 @@ static bool role_is_stale(const char *name)
 	return false;
 }
 
-static List *find_local_roles(void)
-{
-	return NIL;
-}
-
 static bool type_is_shared(Oid type)
 {
 	return true;
-}
-
-static bool is_outvoted(uint32 node_id)
-{
-	return false;
 }
 
 static bool has_draws(bool only_changes)
@@ -180,9 +170,7 @@ const Replicator physical_replicator = {
 	.has_data = has_data,
 	.role_is_shared = role_is_shared,
 	.role_is_stale = role_is_stale,
-	.find_local_roles = find_local_roles,
 	.type_is_shared = type_is_shared,
-	.is_outvoted = is_outvoted,
 	.has_draws = has_draws,
 	.catch_up = receiver_catch_up,
 	.mark = physical_mark,

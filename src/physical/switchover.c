@@ -24,7 +24,6 @@
 #include "physical/tunnel.h"
 #include "libs/command/preference.h"
 #include "serving/term/drain.h"
-#include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
@@ -56,7 +55,7 @@ static const char *find_obstacle(const struct control *control, uint32 live, uin
 		return "It is not reachable.";
 	if (node_id == control->primary_id)
 		return NULL;
-	if (succession_is_unwanted(node_id))
+	if (term_node_is_unwanted(node_id))
 		return "It is leaving the cluster or becoming a replica.";
 	if (!control_has_flag(control, place, REPORT_IS_READY))
 		return "It has not caught up with the primary.";
@@ -122,7 +121,7 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 			best = node_id;
 	}
 	/* U35: unlike a resignation, a transfer ensures that the node which the others can follow wins. */
-	if (succession_is_unwanted(facts->node_id) || access_is_primary_closed(control, facts->live, best))
+	if (term_node_is_unwanted(facts->node_id) || access_is_primary_closed(control, facts->live, best))
 		return (struct control_transfer){best, CAUSE_LEAVING};
 	/* U36: a damaged standby does not count as ready, so the primary would not resign.  It can follow the successor all the same. */
 	if (facts->is_unfit && storage_is_only_damaged() &&

@@ -1,7 +1,7 @@
 /*
  * primary_term.c - term keepers and pulses (M2).
  *
- * All decisions are those of command/term_lease.c.  This file does what serving/term/keeper.c and consensus/pulses.c
+ * All decisions are those of command/term_lease.c.  This file does what frozen/keeper.c and consensus/pulses.c
  * do around them.
  */
 #include "primary.h"

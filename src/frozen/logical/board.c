@@ -9,7 +9,7 @@
 
 #include "frozen/logical/board.h"
 #include "pg_compat.h"
-#include "serving/term/transaction_ids.h"
+#include "frozen/term/transaction_ids.h"
 #include "store/shared/shmem.h"
 
 LogicalBoard *logical_board = NULL;

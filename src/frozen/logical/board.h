@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "serving/term/report.h"
+#include "frozen/term/report.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 

@@ -12,6 +12,7 @@
 
 #define REPLAY_LAG_MS 5000
 
+#define SEE_STATUS "See paxos_status() and the server log on that node."
 #define REPLACE_NODE                                                                                         \
 	"If it is lost, run \"paxosctl join --force\" on an empty server, or call paxos_replace_node()."
 #define REPLACE_DATA "create the file paxoskv_replace.signal in its data directory."

@@ -12,20 +12,16 @@
 #include "serving/health/health.h"
 #include "serving/health/logins.h"
 #include "serving/health/physical_checks.h"
-#include "serving/term/majors.h"
 #include "serving/term/replicator.h"
-#include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/settings.h"
 
-#define REPLAY_BLOCKED_MS 1000
 #define CERTIFICATE_WARNING_DAYS 30
 #define ROLLING_RESTART_S SECS_PER_HOUR
 #define CANNOT_VOTE (VITAL_LOG_FULL | VITAL_LOG_HANGS)
 #define CANNOT_SERVE                                                                                         \
 	(VITAL_REFUSES_CALLS | VITAL_LOG_FULL | VITAL_LOG_HANGS | VITAL_STOPPING | VITAL_CONNECTIONS_FULL)
 
-#define SEE_STATUS "See paxos_status() and the server log on that node."
 #define REPAIR_STANDBY                                                                                       \
 	"See its server log, and repair the disk. If a standby's data is damaged, " REPLACE_DATA
 #define FREE_SPACE "Free some space on that file system, or enlarge it."
@@ -329,7 +325,7 @@ static const char *why_primary_fails(const Evidence *evidence)
 		return "It does not accept logins or writes.";
 	if ((primary->vitals & VITAL_SERVES_AS_PRIMARY) == 0)
 		return "Its term has expired, is being transferred, or is waiting for replay.";
-	return paxoskv_physical ? NULL : succession_obstacle(primary->id);
+	return paxoskv_physical ? NULL : replicator->describe_successor(primary->id).obstacle;
 }
 
 static void check_primary(Checker *checker)
@@ -352,15 +348,6 @@ static void check_primary(Checker *checker)
 		health_add(&checker->health,
 				   (HealthProblem){UNAVAILABLE, id, checker->check,
 								   psprintf("The primary, node %u, is not serving. %s", id, why), remedy});
-}
-
-/* The database's settings are replicated, so this node's stand for the primary's. */
-static void check_database(Checker *checker)
-{
-	if (evidence_database_is_read_only())
-		report(checker, UNAVAILABLE, "Sessions in this database are read-only by default.",
-			   "On the primary, run ALTER DATABASE ... RESET default_transaction_read_only in a READ WRITE "
-			   "transaction, or turn that setting off for the roles that write.");
 }
 
 static const char *physical_obstacle(const NodeEvidence *node)
@@ -386,23 +373,21 @@ static const char *physical_obstacle(const NodeEvidence *node)
 const char *health_obstacle(uint32 node_id)
 {
 	NodeEvidence node = evidence_recall(node_id);
-	const char *obstacle =
-		paxoskv_physical ? physical_obstacle(&node) : succession_failover_obstacle(node_id);
+	Successor successor = paxoskv_physical ? (Successor){.failover_obstacle = physical_obstacle(&node)}
+										   : replicator->describe_successor(node_id);
 	uint32 vitals = node.vitals;
 
-	if (obstacle != NULL)
-		return obstacle;
+	if (successor.failover_obstacle != NULL)
+		return successor.failover_obstacle;
 	if ((vitals & CANNOT_SERVE) != 0)
 		return "It does not accept logins or writes.";
-	if (!paxoskv_physical && (obstacle = succession_slots_obstacle(node_id)) != NULL)
-		return obstacle;
+	if (successor.slots_obstacle != NULL)
+		return successor.slots_obstacle;
 	if ((vitals & VITAL_READ_ONLY) != 0)
 		return "Its sessions are read-only by default.";
 	if ((vitals & VITAL_BUILDS_UNIQUE_INDEX) != 0)
 		return "It is building a unique index.";
-	return !paxoskv_physical && succession_lacks_relay(node_id)
-			   ? "No other secondary can relay sessions to it."
-			   : NULL;
+	return successor.lacks_relay ? "No other secondary can relay sessions to it." : NULL;
 }
 
 static void check_successor(Checker *checker)
@@ -418,107 +403,6 @@ static void check_successor(Checker *checker)
 			   "Fix the problems of the secondaries, and keep the primary running until then.");
 }
 
-static void check_version(Checker *checker)
-{
-	uint32 id = checker->node->id;
-
-	if (id == checker->evidence->view.primary_id && term_is_too_new(majors_compare(id)))
-		report(
-			checker, DEGRADED,
-			psprintf("The primary, node %u, runs a newer PostgreSQL than at least half of the voters.", id),
-			"Call paxos_transfer_primary() for an older node, or upgrade the other nodes.");
-}
-
-static void check_replay(Checker *checker)
-{
-	const NodeEvidence *node = checker->node;
-	const char *see_error = "See replay_error in paxos_status(), and the server log, on that node.";
-	NodeReport progress;
-	bool has_report = node_report_read(node->id, &progress);
-	unsigned int seconds = (unsigned int) (progress.lag_ms / 1000);
-
-	if (term_node_has_fact(node->id, NODE_REPLAY, "stopped"))
-		report(checker, DEGRADED,
-			   psprintf("Replay on node %u has stopped, or is waiting for a copy.", node->id),
-			   psprintf(
-				   "%s If no snapshot repairs it and the primary's copy is right, run paxosctl clone there.",
-				   see_error));
-	else if ((node->vitals & VITAL_REPLAY_BLOCKED) != 0 && progress.lag_ms >= REPLAY_BLOCKED_MS)
-		report(checker, DEGRADED,
-			   psprintf("Replay on node %u is blocked by a lock, and is %u s behind.", node->id, seconds),
-			   "End the session that blocks its replay worker (see pg_blocking_pids()), or lower "
-			   "paxoskv.max_apply_delay.");
-	else if (progress.fitness == UNFIT_XIDS)
-		report(checker, DEGRADED, psprintf("Node %u is still advancing its transaction IDs.", node->id),
-			   see_error);
-	else if (term_node_has_fact(node->id, NODE_PROGRESS, "failing"))
-		report(checker, DEGRADED, psprintf("Replay on node %u is retrying after an error.", node->id),
-			   see_error);
-	/* The lag starts at zero after a restart, however long the backlog is. */
-	else if (progress.catch_up_ms > Max(REPLAY_LAG_MS, progress.lag_ms))
-		report(checker, DEGRADED,
-			   psprintf("Replay on node %u needs about %u s to catch up.", node->id,
-						(unsigned int) (progress.catch_up_ms / 1000)),
-			   "Wait for it, or reduce the load on that node.");
-	else if (progress.lag_ms >= REPLAY_LAG_MS)
-		report(checker, DEGRADED, psprintf("Replay on node %u is %u s behind.", node->id, seconds),
-			   "Reduce the load on that node, or wait for a large transaction to be replayed.");
-	else if (!has_report)
-		report(checker, DEGRADED, psprintf("Node %u has not reported on its replay yet.", node->id),
-			   SEE_STATUS);
-}
-
-/* Returns the node's failed probes of nodes that are up. */
-static List *failed_probes(const Evidence *evidence, const NodeEvidence *node, uint64 *revision)
-{
-	List *problems = relay_problems_read(node->id, revision);
-	ListCell *cell;
-
-	foreach (cell, problems)
-		if (node->relay_roles == 0 || find_node(evidence, ((RelayProblem *) lfirst(cell))->target) == NULL)
-			problems = foreach_delete_current(problems, cell);
-	return problems;
-}
-
-static bool can_any_node_relay(const Evidence *evidence)
-{
-	int n = 0;
-
-	for (int i = 0; i < evidence->n_nodes; i++)
-	{
-		uint64 revision;
-		ListCell *cell;
-
-		n += evidence->nodes[i].answers && evidence->nodes[i].id != evidence->view.primary_id;
-		foreach (cell, failed_probes(evidence, &evidence->nodes[i], &revision))
-			n -= ((RelayProblem *) lfirst(cell))->target == evidence->view.primary_id;
-	}
-	return n > 0;
-}
-
-static void check_relay(Checker *checker)
-{
-	const Evidence *evidence = checker->evidence;
-	const NodeEvidence *node = checker->node;
-	uint64 revision;
-	ListCell *cell;
-
-	foreach (cell, failed_probes(evidence, node, &revision))
-	{
-		const RelayProblem *problem = lfirst(cell);
-
-		report(checker,
-			   problem->target == evidence->view.primary_id && !can_any_node_relay(evidence) ? UNAVAILABLE
-																							 : DEGRADED,
-			   psprintf("Node %u cannot relay sessions to node %u. %s", node->id, problem->target,
-						problem->reason),
-			   problem->hint);
-	}
-	if (revision == 0 && node->relay_roles != 0)
-		report(checker, DEGRADED, psprintf("Node %u has not tested the relay yet.", node->id),
-			   "If this persists, check that the node has a free background worker slot.");
-}
-
 static void check_relay_roles(Checker *checker)
 {
 	const NodeEvidence *primary = find_node(checker->evidence, checker->evidence->view.primary_id);
@@ -529,19 +413,6 @@ static void check_relay_roles(Checker *checker)
 			   psprintf("paxoskv.relay_roles differs between node %u and the primary, node %u.", node->id,
 						primary->id),
 			   "Set the same roles on all nodes, and reload their configuration.");
-}
-
-/* Such a role works for as long as its node is the primary. */
-static void check_local_roles(Checker *checker)
-{
-	ListCell *cell;
-
-	foreach (cell, checker->node->status->self && replicator != NULL ? replicator->find_local_roles() : NIL)
-		report(checker, DEGRADED,
-			   psprintf("Role \"%s\" is local to node %u, so its sessions cannot be relayed.",
-						(char *) lfirst(cell), checker->node->id),
-			   "On the primary, create the role if it is missing, and grant it USAGE on a replicated schema. "
-			   "Otherwise remove it from paxoskv.relay_roles.");
 }
 
 /* After a failover, all of the primary's sessions reconnect to its successor. */
@@ -558,14 +429,9 @@ static void check_room_for_sessions(Checker *checker)
 			   "Increase max_connections, and restart that node.");
 }
 
-/* M24: nothing repairs this automatically, and the secondaries that differ are not promoted. */
-static void check_copies(Checker *checker)
+static void check_in_engine(Checker *checker)
 {
-	if (replicator->is_outvoted(checker->evidence->view.primary_id))
-		report(
-			checker, DEGRADED, "The primary's replicated tables differ from those of the majority.",
-			"Dump both copies, and compare them. If the primary's is wrong, call paxos_resync() there first. "
-			"Then call it on each secondary whose replay has stopped, and run paxos_verify().");
+	replicator->check_health(checker);
 }
 
 static void check_logins(Checker *checker)
@@ -601,7 +467,7 @@ static const struct
 } checks[] = {
 	{"service", check_service, ONCE, ALWAYS},
 	{"primary", check_primary, ONCE, WITH_TERM},
-	{"database", check_database, ONCE, IN_PRIMARY_MODE},
+	{"database", check_in_engine, ONCE, IN_PRIMARY_MODE},
 	{"node", check_member, EACH_MEMBER, ALWAYS},
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"standby", check_standby, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
@@ -613,13 +479,13 @@ static const struct
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},
 	{"successor", check_successor, ONCE, WITH_TERM},
-	{"version", check_version, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
-	{"replay", check_replay, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
-	{"relay", check_relay, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
+	{"version", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
+	{"replay", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
+	{"relay", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"relay_roles", check_relay_roles, EACH_LIVE_MEMBER, WITH_TERM},
-	{"relay_roles", check_local_roles, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
+	{"relay_roles", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"connections", check_room_for_sessions, EACH_LIVE_MEMBER, WITH_TERM},
-	{"copies", check_copies, ONCE, IN_PRIMARY_MODE},
+	{"copies", check_in_engine, ONCE, IN_PRIMARY_MODE},
 	{"configuration", check_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_restart, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"certificate", check_certificates, EACH_LIVE_MEMBER, ALWAYS},

@@ -11,7 +11,6 @@
 #include "store/api/result.h"
 #include "store/client/errors.h"
 #include "serving/health/health.h"
-#include "serving/term/report.h"
 #include "serving/health/shards.h"
 #include "store/shared/settings.h"
 
@@ -75,11 +74,12 @@ static void add_if_known(RowBuilder *row, bool is_known, uint64 value)
 static void add_replay_lag(RowBuilder *row, const MemberStatus *status)
 {
 	NodeEvidence node = evidence_recall(status->node_id);
-	NodeReport report = {.lag_ms = node.details.replay_lag_ms};
-	bool is_known = paxoskv_physical ? node.wal.state == MEMBER_STREAMING || node.wal.state == MEMBER_PRIMARY
-									 : status->connected && node_report_read(node.id, &report);
+	Successor successor = {.has_lag = node.wal.state == MEMBER_STREAMING || node.wal.state == MEMBER_PRIMARY,
+						   .lag_ms = node.details.replay_lag_ms};
 
-	add_if_known(row, is_known, report.lag_ms);
+	if (!paxoskv_physical)
+		successor = status->connected ? replicator->describe_successor(node.id) : (Successor){0};
+	add_if_known(row, successor.has_lag, successor.lag_ms);
 }
 
 Datum paxoskv_read_successors(PG_FUNCTION_ARGS)

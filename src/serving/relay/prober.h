@@ -8,6 +8,9 @@
 
 #include "store/client/port.h"
 
+/* A probe gets at least this long. */
+#define PROBE_MIN_MS 1000
+
 /* Lets the login of an authenticated probe continue.  The process exits before it would read a request. */
 extern void prober_admit(Port *port);
 /* U34: the same in physical mode, where the engine has chosen the role. */

@@ -1,7 +1,7 @@
 /*
  * replicator.h - what serving needs from the engine that replicates the primary's data.
  *
- * Serving decides which node is the primary, and keeps the sessions.  The engine's part of the bargain is this:
+ * The engine decides which node is the primary, and serving keeps the sessions.  The engine's part of the bargain is this:
  *
  * - A transaction calls term_begin_write() before it changes replicated data, and its commit is conditional on that term.
  * - The engine reports how far this node has come through the "progress" of its TableEngine.
@@ -14,17 +14,9 @@
 
 #include "lib/stringinfo.h"
 
-#include "serving/term/report.h"
 #include "store/client/port.h"
 #include "store/engine/engine.h"
-
-/* The term keeper runs each of these in a transaction. */
-typedef enum Chore
-{
-	CHORE_WATCH,  /* several times a second */
-	CHORE_LOGINS, /* about once a second, like the next */
-	CHORE_HEAL
-} Chore;
+#include "store/shared/primary_board.h"
 
 /* What a member does in physical mode. */
 typedef enum MemberState
@@ -51,6 +43,19 @@ typedef struct WalMember
 	const char *login_obstacle; /* U34: why the others could not follow it, or NULL */
 } WalMember;
 
+/* What primary mode knows of a node.  Each obstacle is a sentence, or NULL. */
+typedef struct Successor
+{
+	const char *obstacle;          /* to a transfer */
+	const char *failover_obstacle; /* which includes that one */
+	const char *slots_obstacle;
+	bool lacks_relay;
+	bool has_lag; /* the next one is known */
+	uint64 lag_ms;
+} Successor;
+
+struct Checker;
+
 typedef struct Replicator
 {
 	/* ---- Backends call these in a transaction. */
@@ -61,17 +66,15 @@ typedef struct Replicator
 	bool (*role_is_shared)(const char *name);
 	/* Whether this node has received a change to that role, but not replayed it (M35). */
 	bool (*role_is_stale)(const char *name);
-	/* Returns the login roles in paxoskv.relay_roles that are not shared, or NIL if finding them would mean waiting for a lock. */
-	List *(*find_local_roles)(void);
 	/* Whether a type that is not built in has the same OID on all nodes. */
 	bool (*type_is_shared)(Oid type);
-	/* Whether that node's data differed from a majority's when they were last compared. */
-	bool (*is_outvoted)(uint32 node_id);
 	/* M19: these carry the sequence numbers that the session has drawn, and that the log may lack, to the next primary. */
 	void (*save_draws)(StringInfo record);
 	void (*restore_draws)(StringInfo record);
 	/* Whether there are any to save, or else whether they have changed since the last time.  This needs no transaction. */
 	bool (*has_draws)(bool only_changes);
+	/* paxos_transfer_primary().  Returns the new term. */
+	uint64 (*transfer)(uint32 node_id);
 
 	/* ---- Physical mode has these in place of the log's keys and the term keeper.  They are NULL otherwise. */
 
@@ -81,8 +84,6 @@ typedef struct Replicator
 	void (*mark)(uint64 mark);
 	/* Another node has proved its identity, and logs in for the engine's own purposes.  Raises FATAL, or sets the session's role. */
 	void (*admit_peer)(Port *port, uint32 node_id, const char *request);
-	/* paxos_transfer_primary().  Returns the new term. */
-	uint64 (*transfer)(uint32 node_id);
 	/* Returns the primary of the latest term, or 0.  The TermView shows a term only when this node has joined it. */
 	uint32 (*read_term)(uint64 *term);
 	/* "vitals" are those that the member has last reported, or 0 if it does not answer. */
@@ -90,24 +91,14 @@ typedef struct Replicator
 	/* U37: returns the voter for whose replay a failover would wait, and for how long.  Returns 0 if too few voters are running. */
 	uint32 (*find_awaited)(uint64 *replay_ms);
 
-	/* ---- The term keeper calls these. */
+	/* ---- Primary mode has these for serving/health.  They are NULL otherwise. */
 
-	/* On every turn, outside a transaction.  "heard_ms" is when it last heard of the primary, by boot_clock_ms(). */
-	void (*take_turn)(const TermView *view, uint64 heard_ms);
-	void (*do_chore)(Chore chore);
-	/* In a transaction.  Returns true if no data is replicated, and keeps it so until the transaction ends. */
-	bool (*lock_if_unused)(void);
-	/* In a transaction.  Returns the slot at which replay has stopped, if a recovery could skip that; or else 0. */
-	uint64 (*stop_slot)(void);
-	/* In a transaction, after this node has ended its term.  Returns operations to submit, one by one, before it is released. */
-	List *(*finish_term)(uint64 term);
-	/* Adds what replay costs to the report of a node that lags. */
-	void (*report_costs)(NodeReport *report, EngineProgress progress, uint64 now_ms);
-	/* Holds the primary's writers to the pace of that successor (M36), or stops doing so if it is NULL. */
-	void (*pace)(const NodeReport *successor, bool is_awaited);
+	/* Runs the check that the checker names. */
+	void (*check_health)(struct Checker *checker);
+	Successor (*describe_successor)(uint32 node_id);
 } Replicator;
 
-/* Defined in src/engines.c.  It is NULL in a library without engines, where there is never a term. */
+/* Defined in src/engines.c.  It is NULL outside physical mode in a library without the frozen engines, where there is never a term. */
 extern const Replicator *replicator;
 
 #endif /* PAXOSKV_SERVING_TERM_REPLICATOR_H */

@@ -17,7 +17,9 @@
 #include "store/client/members.h"
 #include "store/client/relation_locks.h"
 #include "store/client/request.h"
+#include "serving/term/replicator.h"
 #include "serving/term/term.h"
+#include "store/client/errors.h"
 #include "store/engine/engine.h"
 #include "store/shared/workers.h"
 
@@ -395,6 +397,19 @@ bool term_node_is_live(uint32 node_id)
 	return is_live;
 }
 
+bool term_node_is_unwanted(uint32 node_id)
+{
+	const struct declared_set *declared = &paxos_shared->members.declared;
+	const struct declared_node *node;
+	bool is_unwanted;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	node = declared_find(declared, node_id);
+	is_unwanted = (node != NULL && !node->wanted) || declared_options(declared, node_id)->replica;
+	LWLockRelease(paxos_shared->status_lock);
+	return is_unwanted;
+}
+
 /* ---------------------------------------------------------------- keys */
 
 char *term_read_key(const char *key)
@@ -470,4 +485,25 @@ char *term_describe_node(void)
 					is_stopped ? "stopped" : "ok", PG_MAJORVERSION_NUM, catalog_locale(),
 					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)),
 					primary_read_replay_error()[0] != '\0' ? "failing" : "working");
+}
+
+/* ---------------------------------------------------------------- transfers */
+
+PG_FUNCTION_INFO_V1(paxos_transfer_primary);
+
+Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
+{
+	client_require_preloaded();
+	client_require_database();
+	/* In physical mode a standby can ask for a transfer too, although its transactions are read-only. */
+	if (paxoskv_physical && RecoveryInProgress())
+		client_check_session_may_write("paxos_transfer_primary()");
+	else
+		client_check_may_write("paxos_transfer_primary()");
+	if (PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "node_id")));
+	if (replicator == NULL)
+		elog(ERROR, "this build of paxoskv has no primary mode");
+	PG_RETURN_INT64((int64) replicator->transfer((uint32) PG_GETARG_INT32(0)));
 }

@@ -10,6 +10,9 @@
 #include "store/client/client.h"
 #include "store/shared/primary_board.h"
 
+/* Replay that is behind by less than this counts as keeping up. */
+#define REPORTED_LAG_MIN_MS 500
+
 /*
  * Ties this session to the node's active term, so that it is terminated when that term ends.  Returns false if the node is not
  * the primary.  Needs no database connection.
@@ -51,6 +54,8 @@ extern bool term_activate(uint64 term);
 /* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
 extern void term_claim_first(void);
 extern bool term_node_is_live(uint32 node_id);
+/* Whether the node has been declared to leave the cluster, or to be a replica.  It may keep its vote for a long time yet. */
+extern bool term_node_is_unwanted(uint32 node_id);
 /* Sleeps on the latch, and processes interrupts; for a process that has called primary_follow_term(). */
 extern void term_sleep(long timeout_ms);
 /* Sleeps briefly on the board's changed_cv.  The caller cancels the sleep after its loop. */
@@ -82,7 +87,7 @@ typedef enum NodeFact
 	NODE_COMPRESSION,
 	NODE_COMPARISON, /* only release 0.5.0 reads this; 0.8.0 can leave it empty */
 	NODE_PROGRESS,
-	NODE_STOP_SLOT /* the term keeper appends this one: see Replicator.stop_slot */
+	NODE_STOP_SLOT /* the term keeper appends this one: where replay has stopped, if a recovery could skip that */
 } NodeFact;
 
 /* Returns that line of the node's key, or NULL if the node has not published one. */

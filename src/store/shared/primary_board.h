@@ -4,7 +4,7 @@
  * This is in the store because its workers publish and extend the term.  The rules are in docs/internals/serving.md.
  *
  *	 the apply worker	 publishes the keys under "primary/" whenever a command changes them (apply/term.c)
- *	 the term keeper	 claims, renews and releases this node's term (serving/term/keeper.c)
+ *	 the term keeper	 claims, renews and releases this node's term (frozen/keeper.c)
  *	 the consensus worker extends the lease by pulses (consensus/pulses.c)
  *	 the replay worker	 belongs to the engine.  It catches up, and then activates a term that the keeper has claimed
  *	 backends			 register while they write, so that the end of a term can wait for them
@@ -35,7 +35,7 @@
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
  *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds",
  *				and "failing" while replay retries after any error, or else "working".
- *	 report/<ID> the node's replay lag and fitness (serving/term/report.h).
+ *	 report/<ID> the node's replay lag and fitness (frozen/term/report.h).
  *	 relay/<ID>	the nodes to which that one could not relay a session (likewise).
  *	 mark		"<ticket> <number>": a relayed session is about to have an effect that has no ticket (M42).
  *	 adopted	empty.  Written when a schema is adopted whose rows are not in the log, so an archive needs a new base backup.

@@ -7,7 +7,7 @@
 #include "postgres.h"
 
 #include "libs/command/steps.h"
-#include "serving/term/report.h"
+#include "frozen/term/report.h"
 #include "store/engine/engine.h"
 
 /* For replay: around each transaction, before each of its steps, after each STEP_TABLE, and after a batch of that many slots. */

@@ -8,12 +8,11 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "serving/term/replicator.h"
 #include "store/catalog/kv_lookup.h"
 #include "store/client/members.h"
-#include "serving/term/report.h"
+#include "frozen/term/report.h"
 #include "serving/term/term.h"
-#include "serving/term/transaction_ids.h"
+#include "frozen/term/transaction_ids.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
@@ -103,7 +102,7 @@ static uint64 unique_index_lag_ms(bool builds_index, uint64 now)
 	return Max(now - since_ms, REPORTED_LAG_MIN_MS);
 }
 
-NodeReport node_report_make(const TermView *view)
+NodeReport node_report_make(const TermView *view, ReportCosts add_costs)
 {
 	uint64 now = clock_ms();
 	NodeReport report = {.fitness = own_fitness(now),
@@ -124,7 +123,7 @@ NodeReport node_report_make(const TermView *view)
 	if ((lag_ms = measure_lag_ms(progress.received_slot, progress.replayed_slot, now)) >= REPORTED_LAG_MIN_MS)
 	{
 		report.lag_ms = lag_ms;
-		replicator->report_costs(&report, progress, now);
+		add_costs(&report, progress, now);
 		report.lag_ms = Max(lag_ms, index_lag_ms);
 	}
 	/* The node could not take over, so a primary must not take it to have caught up (M34). */

@@ -7,22 +7,34 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_db_role_setting.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
+#include "storage/lmgr.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "base/log_limit.h"
-#include "serving/term/replicator.h"
+#include "frozen/logical/board.h"
+#include "frozen/logical/capture/sequences.h"
+#include "frozen/logical/keeper/analyzer.h"
+#include "frozen/logical/keeper/blockers.h"
+#include "frozen/logical/keeper/comparison.h"
+#include "frozen/logical/keeper/healing.h"
+#include "frozen/logical/keeper/pacing.h"
+#include "frozen/logical/keeper/recovery.h"
+#include "frozen/logical/objects.h"
+#include "frozen/logical/role_list.h"
+#include "serving/guard/guard_setting.h"
 #include "store/client/command.h"
 #include "store/client/members.h"
 #include "libs/command/preference.h"
 #include "serving/guard/relay_role.h"
 #include "serving/term/drain.h"
-#include "serving/term/majors.h"
-#include "serving/term/succession.h"
+#include "frozen/term/majors.h"
+#include "frozen/term/succession.h"
 #include "serving/term/term.h"
-#include "serving/term/transaction_ids.h"
+#include "frozen/term/transaction_ids.h"
 #include "store/shared/clock.h"
 #include "store/shared/injection.h"
 #include "store/shared/shmem.h"
@@ -171,7 +183,7 @@ static bool is_leaving(void)
 	bool leads;
 	bool leaves;
 
-	if (!succession_is_unwanted((uint32) paxoskv_node_id))
+	if (!term_node_is_unwanted((uint32) paxoskv_node_id))
 		return false;
 	if (!is_voter(&leads))
 		return true;
@@ -341,7 +353,7 @@ static void finish_term(void *argument)
 	ListCell *cell;
 
 	worker_begin_transaction("finishing the primary's term");
-	foreach (cell, replicator->finish_term(term))
+	foreach (cell, moved_sequences_finish_term(term))
 	{
 		struct operation operations[] = {term_check(PRIMARY_KEY_TERM, term, operand),
 										 *(struct operation *) lfirst(cell)};
@@ -463,7 +475,7 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 		/* The report may be left over from the transfer that began an earlier term. */
 		if (keeper->successor_slot < view->term)
 			keeper->successor_slot = 0;
-		replicator->pace(&report, true);
+		pacing_follow(&report, true);
 		are_logged_in = keeper->successor_slot == PG_UINT64_MAX || drain_prepare_sessions(view->successor);
 		keeper->are_sessions_prepared =
 			drain_await_transactions(are_logged_in && keeper->successor_slot != 0);
@@ -536,7 +548,7 @@ static void describe_node(Keeper *keeper)
 {
 	bool is_stopped = primary_cannot_replay();
 	bool is_failing = primary_read_replay_error()[0] != '\0';
-	uint64 stop_slot = replicator->stop_slot();
+	uint64 stop_slot = recovery_stop_slot();
 	const char *key = psprintf(PRIMARY_KEY_NODE "%d", paxoskv_node_id);
 	const char *published;
 	const char *description;
@@ -586,6 +598,12 @@ static void confirm_report(Keeper *keeper)
 	relay_problems_refresh();
 }
 
+/* A paxos_replicate() that is still running holds the DDL lock. */
+static bool lock_if_unused(void)
+{
+	return !objects_are_replicated() && ddl_lock(ShareLock, false) && !objects_are_replicated();
+}
+
 /* With no replicated data left, primary mode ends, and no session needs to. */
 static void dissolve_if_unused(Keeper *keeper)
 {
@@ -595,7 +613,7 @@ static void dissolve_if_unused(Keeper *keeper)
 									 term_put(PRIMARY_KEY_TERM, NULL), term_put(PRIMARY_KEY_ALIVE, NULL),
 									 term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
 
-	if (term == 0 || !replicator->lock_if_unused())
+	if (term == 0 || !lock_if_unused())
 		return;
 	if (submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 4, true}) !=
 		FATE_APPLIED)
@@ -671,7 +689,7 @@ static void ask_for_term(Keeper *keeper)
 	if (view.primary_id == 0 || view.successor != 0 || !leads_and_outranks(view.primary_id) ||
 		now < keeper->term_asked_ms + keeper->term_retry_ms)
 		return;
-	if (is_being_replaced() || succession_is_unwanted((uint32) paxoskv_node_id) ||
+	if (is_being_replaced() || term_node_is_unwanted((uint32) paxoskv_node_id) ||
 		keeper->report.fitness != FIT || keeper->report.is_full || keeper->report.is_suspect ||
 		succession_is_unreachable((uint32) paxoskv_node_id) || keeper->report.lag_ms != 0 ||
 		majors_prevent_takeover((uint32) paxoskv_node_id) || !replay_keeps_up())
@@ -691,7 +709,11 @@ static void ask_for_term(Keeper *keeper)
 static void maintain_logins(Keeper *keeper)
 {
 	relay_role_maintain();
-	replicator->do_chore(CHORE_LOGINS);
+	role_list_publish();
+	/* Dropping the extension also empties the list of schemas, and must not remove the guard. */
+	if (ConditionalLockRelationOid(DbRoleSettingRelationId, ShareRowExclusiveLock) &&
+		objects_are_replicated())
+		guard_setting_update(true);
 }
 
 /* M34: if the other nodes cannot connect to the successor either, handing over would only go round in circles. */
@@ -732,7 +754,7 @@ static void watch_successors(Keeper *keeper)
 	/* While every other node lags, this one would only get the term back, without its sessions. */
 	keeper->relief = keeper->relief_reason != NULL && report.lag_ms == 0 ? best : 0;
 	if (keeper->successor == 0)
-		replicator->pace(&report, keeper->relief_reason != NULL);
+		pacing_follow(&report, keeper->relief_reason != NULL);
 	if (best != 0 || n_voters == 0)
 		keeper->alone_since_ms = 0;
 	else if (keeper->alone_since_ms == 0)
@@ -745,7 +767,7 @@ static void watch_successors(Keeper *keeper)
 
 static void take_healing_turn(Keeper *keeper)
 {
-	replicator->do_chore(CHORE_HEAL);
+	healing_take_turn();
 }
 
 static void do_chores(Keeper *keeper)
@@ -771,7 +793,8 @@ static void watch_nodes(Keeper *keeper)
 	worker_begin_transaction("watching the other nodes");
 	keeper->majors = majors_compare((uint32) paxoskv_node_id);
 	watch_successors(keeper);
-	replicator->do_chore(CHORE_WATCH);
+	checker_schedule();
+	healing_remember();
 	worker_end_transaction();
 }
 
@@ -796,7 +819,8 @@ static void take_turn(void *state)
 						facts.now_ms >= heard_ms + view.timeout_ms ? view.alive : 0);
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, keeper->state.changed_ms);
 	act(keeper, action, term);
-	replicator->take_turn(&view, heard_ms);
+	analyzer_tend();
+	blockers_cancel(&view, heard_ms);
 	watch_transfer(keeper, &view);
 	if (view.request != 0 && view.successor == 0 && term_is_ours())
 		confirm_withdrawal(&view);
@@ -804,7 +828,7 @@ static void take_turn(void *state)
 		keeper->named_ms = 0;
 	else if (view.request != 0 && view.successor == (uint32) paxoskv_node_id)
 		keeper->named_ms = facts.now_ms;
-	keeper->report = node_report_make(&view);
+	keeper->report = node_report_make(&view, pacing_report_costs);
 	keeper->report.blocker = term != 0 ? drain_blocker() : 0;
 	/* The vitals are measured less often, and paxos_health() must know of a shutdown before the handover ends any session. */
 	if (keeper->report.fitness == UNFIT_STOPPING)
@@ -854,7 +878,7 @@ static void end_term_at_exit(int code, Datum argument)
 	primary_end_term();
 	set_claiming(false);
 	pg_atomic_write_u32(&primary_board->lacks_successor, 0);
-	replicator->pace(NULL, false);
+	pg_atomic_write_u32(&logical_board->is_paced, 0);
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, 0);
 	pg_atomic_write_u64(&primary_board->expired_renewal, 0);
 }

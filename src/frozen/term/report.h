@@ -11,6 +11,7 @@
 
 #include "nodes/pg_list.h"
 
+#include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 
 #define SLOW_CHANGES 8
@@ -35,9 +36,6 @@ typedef enum Fitness
 	UNFIT_XIDS      /* see xids_obstacle() */
 } Fitness;
 
-/* Replay that is behind by less than this counts as keeping up. */
-#define REPORTED_LAG_MIN_MS 500
-
 typedef struct NodeReport
 {
 	Fitness fitness;
@@ -56,8 +54,10 @@ typedef struct NodeReport
 
 /* Needs a transaction.  Returns false, and a report of zeroes, if the node publishes none. */
 extern bool node_report_read(uint32 node_id, NodeReport *report);
+/* Adds what replay costs to the report of a node that lags. */
+typedef void (*ReportCosts)(NodeReport *report, EngineProgress progress, uint64 now_ms);
 /* For the term keeper, at every turn. */
-extern NodeReport node_report_make(const TermView *view);
+extern NodeReport node_report_make(const TermView *view, ReportCosts add_costs);
 extern char *node_report_text(const NodeReport *report);
 
 typedef struct RelayProblem

@@ -6,7 +6,7 @@
 #include "postgres.h"
 
 #include "store/client/members.h"
-#include "serving/term/majors.h"
+#include "frozen/term/majors.h"
 #include "serving/term/term.h"
 #include "store/shared/settings.h"
 

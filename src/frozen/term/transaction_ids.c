@@ -15,7 +15,7 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
-#include "serving/term/transaction_ids.h"
+#include "frozen/term/transaction_ids.h"
 #include "store/catalog/system_catalogs.h"
 #include "store/shared/clock.h"
 #include "store/shared/primary_board.h"

@@ -1,11 +1,9 @@
 /*
- * succession.c - judges the possible successors of the primary, and implements paxos_transfer_primary().
+ * succession.c - judges the possible successors of the primary, and transfers the term to one of them.
  */
 #include "postgres.h"
 
-#include "access/xlog.h"
 #include "commands/sequence.h"
-#include "fmgr.h"
 #include "miscadmin.h"
 
 #include "store/client/command.h"
@@ -13,9 +11,8 @@
 #include "store/client/members.h"
 #include "store/client/request.h"
 #include "libs/command/preference.h"
-#include "serving/term/majors.h"
-#include "serving/term/replicator.h"
-#include "serving/term/succession.h"
+#include "frozen/term/majors.h"
+#include "frozen/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/injection.h"
@@ -74,31 +71,18 @@ static bool is_ready(const MembersView *view, uint32 node_id)
 		   Max(report.lag_ms, report.catch_up_ms) < (uint64) paxoskv_primary_timeout;
 }
 
-bool succession_is_unwanted(uint32 node_id)
-{
-	const struct declared_set *declared = &paxos_shared->members.declared;
-	const struct declared_node *node;
-	bool is_unwanted;
-
-	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	node = declared_find(declared, node_id);
-	is_unwanted = (node != NULL && !node->wanted) || declared_options(declared, node_id)->replica;
-	LWLockRelease(paxos_shared->status_lock);
-	return is_unwanted;
-}
-
 bool succession_is_leaving(uint32 node_id)
 {
 	const MembersView *view;
 
-	if (!succession_is_unwanted(node_id))
+	if (!term_node_is_unwanted(node_id))
 		return false;
 	view = members();
 	for (uint32 i = 0; i < view->config.n_members; i++)
 	{
 		uint32 other = view->config.members[i].node_id;
 
-		if (!succession_is_unwanted(other) && is_ready(view, other))
+		if (!term_node_is_unwanted(other) && is_ready(view, other))
 			return true;
 	}
 	return false;
@@ -404,8 +388,7 @@ pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
 					errhint("%s", hint)));
 }
 
-/* Returns the new term. */
-static uint64 succession_transfer(uint32 node_id)
+uint64 succession_transfer(uint32 node_id)
 {
 	ErrorContextCallback unknown_outcome = {
 		error_context_stack, client_mark_transfer_unknown,
@@ -431,22 +414,4 @@ static uint64 succession_transfer(uint32 node_id)
 						errhint("In a session that is not relayed, repeat the call to wait longer, "
 								"or transfer the primary to another node.")));
 	return view.term;
-}
-
-PG_FUNCTION_INFO_V1(paxos_transfer_primary);
-
-Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
-{
-	client_require_preloaded();
-	client_require_database();
-	/* In physical mode a standby can ask for a transfer too, although its transactions are read-only. */
-	if (paxoskv_physical && RecoveryInProgress())
-		client_check_session_may_write("paxos_transfer_primary()");
-	else
-		client_check_may_write("paxos_transfer_primary()");
-	if (PG_ARGISNULL(0))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-						errmsg("parameter \"%s\" must not be null", "node_id")));
-	PG_RETURN_INT64(
-		(int64) (paxoskv_physical ? replicator->transfer : succession_transfer)((uint32) PG_GETARG_INT32(0)));
 }

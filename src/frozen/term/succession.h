@@ -1,18 +1,16 @@
 /*
  * succession.h - which node could take over from the primary, and handing the term to it (M34, M37).
  *
- * All but the first of these need a transaction.
+ * These need a transaction.
  */
 #ifndef PAXOSKV_PRIMARY_TERM_SUCCESSION_H
 #define PAXOSKV_PRIMARY_TERM_SUCCESSION_H
 
 #include "postgres.h"
 
-#include "serving/term/report.h"
+#include "frozen/term/report.h"
 
-/* Whether the node has been declared to leave the cluster, or to be a replica.  It may keep its vote for a long time yet. */
-extern bool succession_is_unwanted(uint32 node_id);
-/* Whether it is unwanted, and a voter that stays could take over.  Only then must it give up the term and claim no other. */
+/* Whether the node is unwanted, and a voter that stays could take over.  Only then must it give up the term and claim no other. */
 extern bool succession_is_leaving(uint32 node_id);
 /* Returns why the node cannot take over, as a sentence, or NULL.  Replay lag is no obstacle. */
 extern const char *succession_obstacle(uint32 node_id);
@@ -26,5 +24,7 @@ extern bool succession_lacks_relay(uint32 node_id);
 extern uint32 succession_find_best(int *n_voters);
 /* Whether at least two nodes have probed that one (during its term, if it is the primary), and none could connect to its SQL port. */
 extern bool succession_is_unreachable(uint32 node_id);
+/* See Replicator.transfer. */
+extern uint64 succession_transfer(uint32 node_id);
 
 #endif /* PAXOSKV_PRIMARY_TERM_SUCCESSION_H */
