@@ -21,3 +21,14 @@ REVOKE ALL ON FUNCTION paxoskv.read_stat_failover() FROM PUBLIC;
 REVOKE ALL ON paxoskv.stat_failover FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_stat_failover() TO pg_monitor;
 GRANT SELECT ON paxoskv.stat_failover TO pg_monitor;
+
+CREATE FUNCTION paxoskv.read_join_state()
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxoskv_read_join_state'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION paxoskv.read_join_state() IS
+	'returns "new" or "lost" while this node waits for paxos_add_node() or paxos_replace_node(), and otherwise NULL';
+
+REVOKE ALL ON FUNCTION paxoskv.read_join_state() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION paxoskv.read_join_state() TO pg_monitor;

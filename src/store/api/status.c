@@ -26,6 +26,7 @@
 
 PG_FUNCTION_INFO_V1(paxos_status_sql);
 PG_FUNCTION_INFO_V1(paxos_status_0_4);
+PG_FUNCTION_INFO_V1(paxoskv_read_join_state);
 PG_FUNCTION_INFO_V1(paxoskv_read_nodes);
 PG_FUNCTION_INFO_V1(paxoskv_read_member);
 PG_FUNCTION_INFO_V1(paxoskv_read_member_0_4);
@@ -160,10 +161,8 @@ static uint64 replay_lag(void)
 /* Adds primary_id, term, replay_lag and replay_error. */
 static void add_primary_mode(RowBuilder *row)
 {
-	TermView view = primary_board != NULL ? primary_read_view() : (TermView){0};
+	TermView view = primary_board != NULL ? primary_read_latest_view() : (TermView){0};
 
-	if (controller != NULL)
-		view.primary_id = controller->read_term(&view.term);
 	row_add_int32_or_null(row, view.primary_id);
 	row_add_int64_or_null(row, view.term);
 	if (view.term == 0)
@@ -207,6 +206,16 @@ Datum paxos_status_0_4(PG_FUNCTION_ARGS)
 
 	add_primary_mode(&row);
 	return row_as_result(&row, fcinfo);
+}
+
+Datum paxoskv_read_join_state(PG_FUNCTION_ARGS)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+
+	client_status(status);
+	if (status->join_state[0] == '\0')
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(cstring_to_text(status->join_state));
 }
 
 static void add_node(RowBuilder *row, const MemberStatus *node, uint64 chosen_slot)

@@ -374,6 +374,8 @@ extern void joining_start(ConsensusWorker *consensus);
 extern void joining_step(ConsensusWorker *consensus);
 extern uint64 joining_next_deadline(ConsensusWorker *consensus);
 extern bool joining_is_under_way(ConsensusWorker *consensus);
+/* Returns "new" or "lost" while this node waits for paxos_add_node() or paxos_replace_node(), and otherwise "". */
+extern const char *joining_state(ConsensusWorker *consensus);
 /* What is missing, in words. */
 extern void joining_describe(ConsensusWorker *consensus, char *text, size_t size);
 
@@ -384,6 +386,14 @@ extern void formation_step(ConsensusWorker *consensus);
 
 /* ---- consensus/database.c */
 
+/* The last slot that has been applied, and the last one whose effects are on disk. */
+extern uint64 database_applied_slot(const ConsensusWorker *consensus);
+extern uint64 database_flushed_slot(const ConsensusWorker *consensus);
+/* These two are for the worker's start: the slot after which apply resumes, and the last slot that it has ever applied. */
+extern uint64 database_restart_slot(const ConsensusWorker *consensus);
+extern uint64 database_highest_slot(const ConsensusWorker *consensus);
+/* The configuration that has been applied.  Read it under status_lock. */
+extern const struct paxos_config *database_config(const ConsensusWorker *consensus);
 /* Through which slot the database holds everything; what its cluster began with counts before the first command. */
 extern uint64 database_applied(ConsensusWorker *consensus);
 /* F5: the cluster has formed, perhaps in a life that ended there, and the log does not say yet where it begins. */

@@ -6,15 +6,43 @@
 #include "store/consensus/consensus.h"
 #include "store/shared/workers.h"
 
+/* In physical mode, the control state takes the place of the tables in each of these values. */
+
+uint64 database_applied_slot(const ConsensusWorker *consensus)
+{
+	return controller != NULL ? control_folded(consensus) : pg_atomic_read_u64(&paxos_shared->applied_slot);
+}
+
+uint64 database_flushed_slot(const ConsensusWorker *consensus)
+{
+	return controller != NULL ? control_saved(consensus) : pg_atomic_read_u64(&paxos_shared->flushed_slot);
+}
+
+uint64 database_restart_slot(const ConsensusWorker *consensus)
+{
+	return controller != NULL ? control_saved(consensus) : pg_atomic_read_u64(&paxos_shared->applied_slot);
+}
+
+uint64 database_highest_slot(const ConsensusWorker *consensus)
+{
+	return controller != NULL ? controller->folded_slot(&consensus->state.store_id)
+							  : pg_atomic_read_u64(&paxos_shared->applied_slot);
+}
+
+const struct paxos_config *database_config(const ConsensusWorker *consensus)
+{
+	return controller != NULL ? control_saved_config(consensus) : &paxos_shared->members.table_config;
+}
+
 /* Through which slot the database holds everything; what its cluster began with counts before the first command. */
 uint64 database_applied(ConsensusWorker *consensus)
 {
 	const struct paxos_config *config = formation_activated(&consensus->formation);
 	ApplyReport *report = &paxos_shared->report;
-	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 applied = database_applied_slot(consensus);
 
 	if (controller != NULL)
-		return control_folded(consensus);
+		return applied;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	if (config != NULL && !report->has_state && report->base_known && base_fits(&report->base, &config->base))
 		applied = Max(applied, config->base.slot);
@@ -201,7 +229,7 @@ void database_check(ConsensusWorker *consensus)
 		end = consensus->state.paxos.end;
 	/* The control state lies in the log's directory, so an old copy of that would agree with itself. */
 	if (controller != NULL)
-		applied = Max(applied, controller->folded_slot(&consensus->state.store_id));
+		applied = Max(applied, database_highest_slot(consensus));
 	if (applied > end && applied != consensus->state.restoring && !consensus->state.paxos.damage.damaged &&
 		!replaced)
 		refuse_database_ahead(consensus, applied);

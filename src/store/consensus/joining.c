@@ -82,6 +82,15 @@ uint64 joining_next_deadline(ConsensusWorker *consensus)
 	return joining_is_under_way(consensus) ? consensus->joining->due_ms : UINT64_MAX;
 }
 
+const char *joining_state(ConsensusWorker *consensus)
+{
+	const struct paxos_config *found = formation_found(&consensus->formation);
+
+	if (!joining_is_under_way(consensus) || found == NULL)
+		return "";
+	return config_keeps(found, (uint32) paxoskv_node_id) ? "lost" : "new";
+}
+
 /* What is missing: a call on any member. */
 static void describe_call(ConsensusWorker *consensus, const struct paxos_config *found, char *text,
 						  size_t size)

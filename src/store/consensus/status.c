@@ -236,8 +236,7 @@ static void fill_peer(ConsensusWorker *consensus, MemberStatus *node, const stru
 static void fill_self(ConsensusWorker *consensus, MemberStatus *node)
 {
 	node->self = node->connected = node->applied_known = true;
-	node->applied_slot =
-		controller != NULL ? consensus->applied : pg_atomic_read_u64(&paxos_shared->applied_slot);
+	node->applied_slot = database_applied_slot(consensus);
 	node->end_slot = consensus->status.end;
 	node->bytes_behind = consensus->status.role == PAXOS_LEADER ? 0 : -1;
 	node->last_heard_at = GetCurrentTimestamp();
@@ -401,6 +400,7 @@ static void fill(ConsensusWorker *consensus, NodeStatus *status)
 	status->log_bytes = plog_bytes(consensus->log);
 	scrub_describe(consensus, status);
 	status->elections = core->elections;
+	strlcpy(status->join_state, joining_state(consensus), sizeof(status->join_state));
 	fill_detail(consensus, status);
 	if (consensus->core != NULL)
 		fill_members(consensus, status);
@@ -417,6 +417,7 @@ void status_publish_starting(ConsensusWorker *consensus)
 	LWLockAcquire(shared->status_lock, LW_EXCLUSIVE);
 	strlcpy(shared->status.role, "starting", sizeof(shared->status.role));
 	shared->status.detail[0] = '\0';
+	shared->status.join_state[0] = '\0';
 	shared->hint[0] = '\0';
 	LWLockRelease(shared->status_lock);
 }

@@ -56,9 +56,10 @@ typedef struct NodeStatus
 	uint64 scrub_slot;       /* the next to be read of the old log, which is being read again; 0: it is not */
 	TimestampTz scrubbed_at; /* when all of it was read last; 0: not yet */
 	uint64 elections;
-	uint64 commands;  /* numbered by this node since the server started */
-	uint64 syncs;     /* of the log since then */
-	char detail[512]; /* why it is dormant, damaged or unformed; "" if nothing */
+	uint64 commands;    /* numbered by this node since the server started */
+	uint64 syncs;       /* of the log since then */
+	char detail[512];   /* why it is dormant, damaged or unformed; "" if nothing */
+	char join_state[8]; /* "new" or "lost" while it waits for a member to add or replace it; otherwise "" */
 	int n_nodes;
 	MemberStatus nodes[PAXOS_MAX_MEMBERS];
 } NodeStatus;

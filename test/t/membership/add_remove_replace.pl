@@ -18,6 +18,7 @@ $cluster->wait_for('the new server to say which call is missing', sub {
 		$cluster->status(2, 'role') eq 'joining' && index($cluster->status(2, 'detail'), $call) >= 0;
 	});
 pass('an empty server says which call is missing');
+is(join('|', map { $cluster->query($_, 'SELECT paxoskv.read_join_state()') } 1, 2), '|new', 'and a script can read that as a value');
 my $refused = $cluster->try(2, q{SELECT paxos_put('a', 'b')});
 is($refused->{state}, '55000', 'it takes no writes');
 like($refused->{err}, qr/not a member of the cluster yet/, 'and says why');

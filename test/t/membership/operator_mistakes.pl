@@ -79,6 +79,7 @@ is($cluster->get(3, 'pear'), 'yellow', 'a removed server joins again with an emp
 # ---- a lost log, and the call twice
 
 lose_log(3);
+$cluster->wait_for('it to report the loss', sub { $cluster->query(3, 'SELECT paxoskv.read_join_state()') eq 'lost' });
 $cluster->expect_snapshot(3);
 $cluster->query(1, "SELECT paxos_replace_node(3, 3, '$address{3}')") for 1, 2;
 is($cluster->query(1, 'SELECT count(*) FROM paxoskv.changes'), 0, 'a replacement that is asked for again is there already');
