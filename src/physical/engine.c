@@ -176,7 +176,6 @@ const Replicator physical_replicator = {
 	.mark = physical_mark,
 	.admit_peer = senders_admit,
 	.transfer = switchover_request,
-	.read_term = board_read_term,
 	.describe_member = condition_of_member,
 	.find_awaited = replay_find_awaited,
 };

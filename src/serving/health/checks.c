@@ -352,9 +352,8 @@ static void check_primary(Checker *checker)
 
 static const char *physical_obstacle(const NodeEvidence *node)
 {
-	uint64 term;
 	bool awaits_election = node->wal.state == MEMBER_WAITING &&
-						   evidence_recall(replicator->read_term(&term)).wal.state != MEMBER_PRIMARY;
+						   evidence_recall(primary_read_latest_view().primary_id).wal.state != MEMBER_PRIMARY;
 
 	if (!node->wal.votes)
 		return "It is not a voting member, or is about to lose its vote.";

@@ -205,12 +205,11 @@ Evidence *evidence_gather(void)
 		return evidence;
 	ask_members(evidence);
 	evidence->can_read_keys = health_try_lock_keys();
-	evidence->view = primary_read_view();
+	evidence->view = primary_read_latest_view();
 	if (!paxoskv_physical)
 		return evidence;
 	if (evidence->can_read_keys)
 		client_read_node_options(&evidence->status);
-	evidence->view.primary_id = replicator->read_term(&evidence->view.term);
 	for (NodeEvidence *node = evidence->nodes; node < evidence->nodes + evidence->n_nodes; node++)
 		node->wal = replicator->describe_member(node->id, node->vitals);
 	return evidence;

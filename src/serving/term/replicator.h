@@ -84,8 +84,6 @@ typedef struct Replicator
 	void (*mark)(uint64 mark);
 	/* Another node has proved its identity, and logs in for the engine's own purposes.  Raises FATAL, or sets the session's role. */
 	void (*admit_peer)(Port *port, uint32 node_id, const char *request);
-	/* Returns the primary of the latest term, or 0.  The TermView shows a term only when this node has joined it. */
-	uint32 (*read_term)(uint64 *term);
 	/* "vitals" are those that the member has last reported, or 0 if it does not answer. */
 	WalMember (*describe_member)(uint32 node_id, uint32 vitals);
 	/* U37: returns the voter for whose replay a failover would wait, and for how long.  Returns 0 if too few voters are running. */

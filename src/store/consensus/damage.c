@@ -40,20 +40,18 @@ static void report_damage(ConsensusWorker *consensus)
 }
 
 /* D7: known slots alone, all of which are applied. */
-static bool table_holds_what_is_missing(ConsensusWorker *consensus, uint64 applied)
+static bool table_holds_what_is_missing(ConsensusWorker *consensus)
 {
 	const struct paxos_holes *holes = &consensus->state.paxos.holes;
 
-	return holes->n > 0 &&
-		   holes->at[holes->n - 1].last <= (controller != NULL ? control_saved(consensus) : applied);
+	return holes->n > 0 && holes->at[holes->n - 1].last <= database_restart_slot(consensus);
 }
 
 /* D6: a cluster of one cuts off what is doubtful, unless the database has applied it; others are healed by peers. */
 void damage_settle(ConsensusWorker *consensus)
 {
 	const struct paxos_damage *damage = &consensus->state.paxos.damage;
-	uint64 applied = controller != NULL ? controller->folded_slot(&consensus->state.store_id)
-										: pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 applied = database_highest_slot(consensus);
 	uint64 end = consensus->state.paxos.end;
 	struct plog_error error;
 	char detail[384];
@@ -61,7 +59,7 @@ void damage_settle(ConsensusWorker *consensus)
 	if (!damage->damaged)
 		return;
 	/* T2: what the table holds durably the log may begin behind (consensus/trim.c). */
-	if (!formation_alone(&consensus->formation) || table_holds_what_is_missing(consensus, applied))
+	if (!formation_alone(&consensus->formation) || table_holds_what_is_missing(consensus))
 	{
 		report_damage(consensus);
 		return;

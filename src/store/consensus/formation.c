@@ -152,8 +152,7 @@ static bool begin_behind_base(ConsensusWorker *consensus, const struct paxos_con
 static struct paxos_config latest_config(ConsensusWorker *consensus, const struct paxos_config *config)
 {
 	struct paxos_config latest = *config;
-	const struct paxos_config *table =
-		controller != NULL ? control_saved_config(consensus) : &paxos_shared->members.table_config;
+	const struct paxos_config *table = database_config(consensus);
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	if (table->n_members > 0 && table->epoch > config->epoch &&

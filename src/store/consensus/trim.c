@@ -61,10 +61,7 @@ static bool is_held(ConsensusWorker *consensus)
 /* The table holds durably everything through this slot. */
 static uint64 durably_applied(ConsensusWorker *consensus)
 {
-	uint64 flushed =
-		controller != NULL ? control_saved(consensus) : pg_atomic_read_u64(&paxos_shared->flushed_slot);
-
-	return Min(flushed, Min(consensus->applied, consensus->chosen));
+	return Min(database_flushed_slot(consensus), Min(consensus->applied, consensus->chosen));
 }
 
 /* What nodes that are connected have applied, as far as their heartbeats told. */

@@ -146,8 +146,7 @@ static void take_inputs(ConsensusWorker *consensus)
 	jump_step(consensus);
 	if (consensus->core != NULL)
 	{
-		uint64 applied =
-			controller != NULL ? control_folded(consensus) : pg_atomic_read_u64(&paxos_shared->applied_slot);
+		uint64 applied = database_applied_slot(consensus);
 
 		host_note_input(consensus, "tick");
 		paxos_tick(consensus->core, consensus->now_ms);

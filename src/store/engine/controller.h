@@ -45,7 +45,7 @@ typedef struct Controller
 	uint64 (*folded_slot)(const struct paxos_id *store_id);
 	/* U29: whether the operator has ordered a new cluster for data that may have the keys of an earlier one. */
 	bool (*has_earlier_keys)(void);
-	/* For paxos_status(), in any process.  Returns the primary, or 0. */
+	/* In any process.  Returns the primary of the latest term, or 0. */
 	uint32 (*read_term)(uint64 *term);
 } Controller;
 

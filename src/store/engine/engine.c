@@ -7,7 +7,6 @@
 
 #include "store/engine/controller.h"
 #include "store/engine/engine.h"
-#include "store/shared/primary_board.h"
 
 void engines_push_snapshot(bool (*use)(const TableEngine *engine, void *argument), void *argument)
 {
@@ -97,6 +96,15 @@ char *primary_read_replay_error(void)
 	foreach_engine (engine, replay_error)
 		return engine->replay_error();
 	return pstrdup("");
+}
+
+TermView primary_read_latest_view(void)
+{
+	TermView view = primary_read_view();
+
+	if (controller != NULL)
+		view.primary_id = controller->read_term(&view.term);
+	return view;
 }
 
 bool primary_is_in_use(void)

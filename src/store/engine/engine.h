@@ -14,6 +14,7 @@
 #include "libs/command/command.h"
 #include "libs/command/outcome.h"
 #include "store/catalog/disk_space.h"
+#include "store/shared/primary_board.h"
 #include "store/shared/snapshot.h"
 #include "store/shared/state_board.h"
 
@@ -204,6 +205,8 @@ typedef struct TableEngine
 extern const TableEngine *const *table_engines;
 /* In _PG_init(), once the settings are known.  Returns false if paxoskv must stay inactive. */
 extern bool engines_choose(void);
+/* A session that uses no engine does without their hooks.  This brings them back, before something that may be a first use. */
+extern void engines_wake(void);
 
 /* Runs the following statement for each engine that has that member. */
 #define foreach_engine(engine, member)                                                                       \
@@ -233,6 +236,8 @@ extern bool primary_has_backlog(void);
 extern bool primary_cannot_replay(void);
 /* Returns a palloc'd copy of the reason why replay is stopped or retrying. */
 extern char *primary_read_replay_error(void);
+/* Like primary_read_view(), but in physical mode it has the latest term and its primary even before this node has joined that term. */
+extern TermView primary_read_latest_view(void);
 
 /* Whether the workers of primary mode are needed. */
 extern bool primary_is_in_use(void);
