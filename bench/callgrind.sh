@@ -36,3 +36,12 @@ instructions_in()
 	done
 	sed -n 's/^totals: //p' "$1"
 }
+
+# count_session COMMAND...: runs a client, prints the instructions of its last session, and copies its profile to the file "last".
+count_session()
+{
+	local pid
+	"$@" >/dev/null || die "$1 failed"
+	pid=$(sed -n 's/.*\[\([0-9]*\)\] LOG:  connection authorized.*/\1/p' log | tail -n 1)
+	instructions_in "calls.$pid" && cp "calls.$pid" last
+}

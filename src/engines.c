@@ -17,6 +17,10 @@ const TableEngine *const *table_engines = (const TableEngine *const[]){NULL};
 const EngineHooks *const *engine_hooks = (const EngineHooks *const[]){NULL};
 const Replicator *replicator = NULL;
 
+void engines_wake(void)
+{
+}
+
 #else
 
 #include "frozen/engines.h"
@@ -26,6 +30,11 @@ const TableEngine *const *table_engines =
 const EngineHooks *const *engine_hooks =
 	(const EngineHooks *const[]){&multiwriter_hooks, &logical_hooks, NULL};
 const Replicator *replicator = &logical_replicator;
+
+void engines_wake(void)
+{
+	idle_wake();
+}
 
 #endif
 

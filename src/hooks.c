@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
 #include "executor/executor.h"
@@ -34,6 +35,7 @@
 #include "store/commit/serializable.h"
 #include "store/commit/two_phase.h"
 #include "pg_compat.h"
+#include "store/engine/engine.h"
 #include "store/engine/hooks.h"
 #include "store/leases/lease.h"
 #include "store/planner/planner.h"
@@ -320,6 +322,8 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		next_object_access(access, catalog, object, column, argument);
 	if (access == OAT_TRUNCATE && protect_keeps_state(object))
 		protect_refuse_rows(object);
+	if (access == OAT_FUNCTION_EXECUTE && object >= FirstNormalObjectId)
+		engines_wake();
 	foreach_hook (engine, object_access)
 		engine->object_access(access, catalog, object, column, argument);
 	if (access == OAT_FUNCTION_EXECUTE)
@@ -460,9 +464,12 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	ReplicationChange change = protect_replication_change(statement);
 	bool is_prepare = IsA(statement->utilityStmt, PrepareStmt);
 	UtilityCall call = {
-		engine_hooks, {statement, text, context}, read_only_tree, parameters, environment, receiver,
-		completion};
+		NULL, {statement, text, context}, read_only_tree, parameters, environment, receiver, completion};
 
+	/* These two cannot be the first use of an engine: the hooks of the executor see what EXECUTE runs. */
+	if (!IsA(statement->utilityStmt, TransactionStmt) && !IsA(statement->utilityStmt, ExecuteStmt))
+		engines_wake();
+	call.engines = engine_hooks;
 	if (doomed_reason != NULL)
 		doomed_check_statement(statement->utilityStmt);
 	session_before_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
@@ -551,6 +558,8 @@ static void on_xact_event(XactEvent event, void *argument)
 
 static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *argument)
 {
+	/* An engine that is first used inside a subtransaction must have seen it begin. */
+	engines_wake();
 	deferred_writes_subxact_event(event, id);
 	local_effects_subxact_event(event, id);
 	foreach_hook (engine, subxact_event)

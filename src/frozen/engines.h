@@ -19,4 +19,9 @@ extern const TableEngine logical_engine;
 extern const EngineHooks logical_hooks;
 extern const Replicator logical_replicator;
 
+/* idle.c: a session does without the hooks of both engines while neither is in use. */
+extern void idle_begin_query(void);
+extern void idle_commit(void);
+extern void idle_wake(void);
+
 #endif /* PAXOSKV_FROZEN_ENGINES_H */

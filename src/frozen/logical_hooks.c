@@ -45,6 +45,7 @@ static void run_with_current_snapshot(QueryDesc *query, RunStatement next, void 
 
 static void executor_start(QueryDesc *query, int flags, RunStatement next, void *argument)
 {
+	idle_begin_query();
 	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY) && !replay_skips_query(query))
 		primary_executor_start(query);
 	run_with_current_snapshot(query, next, argument);
@@ -127,6 +128,8 @@ static void finish(XactEvent event)
 		notes_forget(&primary_notes);
 	blockers_xact_event(event);
 	primary_xact_event(event);
+	if (event == XACT_EVENT_COMMIT)
+		idle_commit();
 }
 
 static void subxact_event(SubXactEvent event, SubTransactionId id)

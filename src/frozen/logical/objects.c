@@ -51,6 +51,7 @@
 #include "store/catalog/predefined_roles.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
+#include "store/engine/engine.h"
 #include "store/client/relation_locks.h"
 #include "frozen/logical/frozen_catalog.h"
 #include "serving/guard/guard_setting.h"
@@ -83,6 +84,7 @@ static void invalidate(Datum argument, int id, uint32 hash)
 {
 	cache.is_valid = false;
 	cache.invalidations++;
+	engines_wake();
 }
 
 static void invalidate_relation(Datum argument, Oid relation)

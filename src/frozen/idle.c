@@ -1,0 +1,96 @@
+/*
+ * idle.c - takes the frozen engines' hooks out of a session for as long as neither engine is in use.
+ *
+ * The hooks would cost such a session's simplest statements 3% more instructions.  They are taken out only at the end of a transaction,
+ * when they have no state left to clean up, and they come back before anything could need them:
+ *
+ * - Another process can begin to use an engine only by changing the catalogs or the list of replicated objects.  This session cannot see
+ *   such a change without processing its invalidation message, which calls engines_wake().
+ * - The session itself can do so only with a utility statement or a function, for which src/hooks.c calls engines_wake().
+ */
+#include "postgres.h"
+
+#include "catalog/pg_namespace.h"
+#include "miscadmin.h"
+#include "utils/inval.h"
+#include "utils/syscache.h"
+
+#include "frozen/engines.h"
+#include "frozen/logical/capture/reads.h"
+#include "frozen/logical/catalogs/type_oids.h"
+#include "frozen/logical/objects.h"
+#include "store/catalog/system_catalogs.h"
+#include "store/client/client.h"
+#include "store/engine/applied_tables.h"
+
+/* What engine_hooks was before the hooks were taken out, or NULL while they are in place. */
+static const EngineHooks *const *suspended_hooks = NULL;
+/* Set by a query that finds both engines unused, and cleared by whatever might change that. */
+static bool may_suspend = false;
+static uint64 wakes = 0;
+/* Counts the changes of pg_class, starting at 1. */
+static uint64 relation_changes = 0;
+
+void idle_wake(void)
+{
+	may_suspend = false;
+	wakes++;
+	if (suspended_hooks == NULL)
+		return;
+	engine_hooks = suspended_hooks;
+	suspended_hooks = NULL;
+	/* The logical engine must know whether the statements that it has missed took a snapshot. */
+	reads_statement_end();
+}
+
+static void note_relation_change(Datum argument, int cache, uint32 hash)
+{
+	relation_changes++;
+	idle_wake();
+}
+
+/* A session that has once found an object keeps its hooks, so that it need not look again after every DDL statement. */
+static bool has_multiwriter_objects(void)
+{
+	static uint64 examined = 0;
+	static bool has_objects = false;
+
+	if (relation_changes == 0)
+	{
+		CacheRegisterSyscacheCallback(RELOID, note_relation_change, (Datum) 0);
+		relation_changes = 1;
+	}
+	if (!has_objects && examined != relation_changes)
+	{
+		uint64 changes = relation_changes;
+		Oid schema = replicated_schema();
+
+		has_objects = OidIsValid(schema) && dependents_of(NamespaceRelationId, schema) != NIL;
+		examined = changes;
+	}
+	return has_objects;
+}
+
+void idle_begin_query(void)
+{
+	uint64 wakes_before;
+
+	if (may_suspend || statement_nesting != 0 || MyBackendType != B_BACKEND ||
+		pg_atomic_read_u64(&primary_board->term) != 0)
+		return;
+	/* The first call only notes the current state, so it must not wait until the hooks come back. */
+	type_oids_refresh_cache();
+	wakes_before = wakes;
+	/* The lookups may themselves process invalidations. */
+	may_suspend = !objects_are_replicated() && !has_multiwriter_objects() && wakes == wakes_before;
+}
+
+void idle_commit(void)
+{
+	static const EngineHooks *const no_hooks[] = {NULL};
+
+	if (!may_suspend || statement_nesting != 0)
+		return;
+	suspended_hooks = engine_hooks;
+	engine_hooks = no_hooks;
+}
