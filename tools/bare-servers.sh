@@ -2,42 +2,42 @@
 # Three bare servers, db1 to db3, on which a test runs the manual's commands as an ordinary user with sudo.  Needs root.
 #
 # Each is in its own namespaces, on a private bridge.  Only apt's downloads use this machine's network.  Source this after common.sh,
-# and call "boot" for the argument --boot.  The caller sets $log for the transcript, and $layers for the servers' files.  If it sets
+# and call "boot" for the argument --boot.  The caller sets $log for the transcript, and $machines for the servers' files.  If it sets
 # $cgroup to a control group, the servers run systemd; otherwise services are started by their init scripts.
 
 # shellcheck source=tools/expect.sh
 . "$top/tools/expect.sh"
 # shellcheck source=tools/bare-system.sh
 . "$top/tools/bare-system.sh"
+# shellcheck source=tools/machines.sh
+. "$top/tools/machines.sh"
 
 servers=(db1 db2 db3)
 subnet=192.0.2
+ip_root=$bare_system
 # shellcheck disable=SC2034
 healthy='^The cluster is healthy\.$'
 database_url=''
 
 # ---------------------------------------------------------------- the systems
 
-# This machine need not have iproute2.
-ip() { chroot "$bare_system" ip "$@"; }
-
 # boot_systemd NAME PID: it can change no setting of the kernel, and sees only its own control groups.  All servers share /mnt/backup.
 # shellcheck disable=SC2016
 boot_systemd()
 {
-	cd "$layers/$1/root" && mkdir -p "$cgroup/$1.$2" mnt/backup && say $$ >"$cgroup/$1.$2/cgroup.procs" &&
-		mount --bind "$layers/backup" mnt/backup && mount --bind -o ro proc/sys proc/sys && mount -t sysfs -o ro sysfs sys || exit 1
+	cd "$machines/$1/root" && mkdir -p "$cgroup/$1.$2" mnt/backup && say $$ >"$cgroup/$1.$2/cgroup.procs" &&
+		mount --bind "$machines/backup" mnt/backup && mount --bind -o ro proc/sys proc/sys && mount -t sysfs -o ro sysfs sys || exit 1
 	exec unshare --cgroup sh -c 'mount -t cgroup2 none sys/fs/cgroup && pivot_root . media && umount --lazy /media && echo "$1" &&
-		exec env -i container=test /lib/systemd/systemd >/dev/null 2>&1' sh "$2" >"$layers/$1/pid" 3<&-
+		exec env -i container=test /lib/systemd/systemd >/dev/null 2>&1' sh "$2" >"$machines/$1/pid" 3<&-
 }
 
 # boot NAME [BELOW]: process 1 of a system.  File descriptor 3 is this machine's network namespace.
 boot()
 {
-	local root=$layers/$1/root pid
+	local root=$machines/$1/root pid
 	# This is still the test's /proc, so it gives the ID under which the test sees this process.
 	read -r pid _ </proc/self/stat
-	mount_layer "$layers/$1" "${2:+$layers/$2}" && hostname "$1" && ip link set lo up &&
+	mount_layer "$machines/$1" "${2:+$machines/$2}" && hostname "$1" && machine_ip link set lo up &&
 		{ [ -z "${cgroup:-}" ] || mount -t tmpfs -o mode=755 tmpfs "$root/run"; } &&
 		touch "$root/run/host-network" && mount --bind /proc/self/fd/3 "$root/run/host-network" || exit 1
 	{
@@ -47,32 +47,21 @@ boot()
 	say "$1" >"$root/etc/hostname"
 	[ -z "${cgroup:-}" ] || [ "$1" = image ] || boot_systemd "$1" "$pid"
 	# While it waits, the shell also reaps orphans.
-	exec chroot "$root" bash -c "echo $pid; sleep infinity & wait" >"$layers/$1/pid" 3<&-
+	exec chroot "$root" bash -c "echo $pid; sleep infinity & wait" >"$machines/$1/pid" 3<&-
 }
 
-power_on()
-{
-	setsid --fork unshare --mount --net --uts --ipc --pid --fork "$top/tools/$program" --boot "$@" >>"$log" 2>&1
-	eventually test -s "$layers/$1/pid"
-}
-
-pid_of() { cat "$layers/$1/pid"; }
-root_of() { say "/proc/$(pid_of "$1")/root"; }
-power_off() { kill -KILL "$(pid_of "$1")" && eventually test ! -e "/proc/$(pid_of "$1")"; }
+power_on() { machine_boot "$1" "$top/tools/$program" --boot "$@" >>"$log" 2>&1; }
+root_of() { say "/proc/$(machine_pid "$1")/root"; }
 
 # as_root NAME COMMAND...
-as_root()
-{
-	timeout 1800 nsenter --target "$(pid_of "$1")" --mount --net --uts --ipc --pid --root --wd \
-		env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8 "${@:2}" 3<&-
-}
+as_root() { machine_enter "$1" timeout 1800 env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8 "${@:2}" 3<&-; }
 
 # on NAME COMMANDS: run them in the user's login shell, up to the first that fails
 on()
 {
 	printf '\n%s$ %s\n' "$1" "$2" >>"$log"
 	yes | as_root "$1" DATABASE_URL="$database_url" su --login -w DATABASE_URL alice -c "set -e; $2" 2>&1 |
-		tee -a "$log" "$layers/$1/output"
+		tee -a "$log" "$machines/$1/output"
 	return "${PIPESTATUS[1]}"
 }
 
@@ -102,22 +91,16 @@ make_image()
 	END
 }
 
-start_server()
-{
-	power_on "$1" image &&
-		ip link add name "$1" up master switch type veth peer name eth0 address "02:00:00:00:00:0${1#db}" netns "$(pid_of "$1")" &&
-		as_root "$1" sh -c "ip address add $subnet.${1#db}/24 dev eth0 && ip link set eth0 up" &&
-		eventually as_root "$1" service ssh start
-}
+start_server() { power_on "$1" image && machine_plug_in "$1" && eventually as_root "$1" service ssh start; }
 
 start_servers()
 {
 	local name
-	power_off image && ip link add name switch up type bridge || return 1
+	machine_power_off KILL image && create_switch || return 1
 	for name in "${servers[@]}"; do start_server "$name" || return 1; done
 }
 
-destroy_server() { ip link delete dev "$1" && power_off "$1" && rm -rf "${layers:?}/$1"; }
+destroy_server() { machine_cut_off "$1" && machine_power_off KILL "$1" && rm -rf "${machines:?}/$1"; }
 
 # with_closed_port NAME PORT COMMAND...: connections from other machines time out, as behind a firewall that drops packets
 with_closed_port()
@@ -154,7 +137,7 @@ finish()
 {
 	local name
 	if [ "$failed" -gt 0 ]; then
-		for name in "${servers[@]}"; do tail -v -n 200 "$layers/$name"/upper/var/log/postgresql/*.log; done >>"$log" 2>&1
+		for name in "${servers[@]}"; do tail -v -n 200 "$machines/$name"/upper/var/log/postgresql/*.log; done >>"$log" 2>&1
 		say "The transcript and the servers' logs are in ${log#"$top"/}"
 	fi
 	say "$passed passed, $failed failed"

@@ -10,7 +10,6 @@ use parent 'PaxosKV::Local';
 
 use Cwd qw(abs_path);
 use File::Basename qw(dirname);
-use Time::HiRes qw(sleep);
 
 my $top = abs_path(dirname(__FILE__) . '/../../..');
 
@@ -18,14 +17,14 @@ sub host { return "10.0.0.$_[1]"; }
 sub peer_address { return $_[0]->host($_[1]) . ':7432'; }
 sub data { return "$_[0]{base}/n$_[1]"; }
 
-# Runs a script with the functions of tools/servers.sh, and returns its output.  Unless the ID is 0, it runs on that node's
-# machine, and $data is its data directory.
+# Runs a script with the functions of tools/servers.sh and tools/machines.sh, and returns its output.  Unless the ID is 0, it runs on
+# that node's machine, and $data is its data directory.
 sub shell
 {
 	my ($self, $id, $script) = @_;
-	local @ENV{qw(base data)} = ($self->{base}, $self->data($id));
-	open my $output, '-|', $id ? ('nsenter', '-n', '-t', $self->{holder}{$id}) : (), 'bash', '-c',
-	  '. "${0%/*}/common.sh"; . "$0"; pg_bin=$base/pg/bin; ' . $script, "$top/tools/servers.sh"
+	local @ENV{qw(base data machines subnet)} = ($self->{base}, $self->data($id), "$self->{base}/machines", '10.0.0');
+	my @bash = ('bash', '-c', '. "$0/common.sh"; . "$0/servers.sh"; . "$0/machines.sh"; pg_bin=$base/pg/bin; ' . $script, "$top/tools");
+	open my $output, '-|', $id ? ('bash', '-c', '. "$0"; machine_run "$@"', "$top/tools/machines.sh", $id) : (), @bash
 	  or die "could not run bash: $!\n";
 	my $text = join '', <$output>;
 	close $output or die "command failed: $script\n";
@@ -45,26 +44,14 @@ sub up
 	my ($self) = @_;
 	$self->shell(0, <<'SCRIPT');
 use_tree "$base" && cc -shared -fPIC -o "$base/faults.so" "$top/test/faults/disk_faults.c" -ldl &&
-	as_server sh -c 'umask 077; mkdir "$base/s" && openssl rand -hex 32 >"$base/secret"' &&
-	ip link add name switch type bridge && ip address add 10.0.0.100/24 dev switch && ip link set switch up
+	as_server sh -c 'umask 077; mkdir "$base/s" && openssl rand -hex 32 >"$base/secret"' && create_switch
 SCRIPT
 	my $peers = join ',', map { "$_=" . $self->peer_address($_) } $self->ids;
 	for my $id ($self->ids)
 	{
-		$self->add_machine($id);
+		$self->shell(0, "machine_create $id $$");
 		$self->create_server($id, "paxoskv.peers = '$peers'");
 	}
-	return;
-}
-
-# The namespace lasts as long as "cat" does, which ends with this program.
-sub add_machine
-{
-	my ($self, $id) = @_;
-	my $pid = $self->{holder}{$id} = open $self->{pipe}{$id}, '|-', qw(unshare -n cat) or die "could not run unshare: $!\n";
-	sleep 0.01 while readlink "/proc/$pid/ns/net" eq readlink '/proc/self/ns/net';
-	$self->shell(0, "ip link add name port$id type veth peer name eth0 netns $pid && ip link set port$id master switch up");
-	$self->shell($id, 'ip link set lo up && ip link set eth0 up && ip address add ' . $self->host($id) . '/24 dev eth0');
 	return;
 }
 
@@ -111,9 +98,8 @@ sub fault
 	return;
 }
 
-# An unplugged machine keeps its carrier, so its packets vanish without an error.
-sub unplug { my ($self, $id) = @_; return $self->shell(0, "ip link set port$id nomaster"); }
-sub plug { my ($self, $id) = @_; return $self->shell(0, "ip link set port$id master switch"); }
+sub unplug { my ($self, $id) = @_; return $self->shell(0, "machine_cut_off $id"); }
+sub plug { my ($self, $id) = @_; return $self->shell(0, "machine_reconnect $id"); }
 
 # Removes everything but the logs, which go to that directory.
 sub down
