@@ -55,11 +55,13 @@ match_tap_tests()
 # tap_tests_mentioning TEXT
 tap_tests_mentioning() { (cd "$top/test/t" && grep -rlF --include='*.pl' -e "$1" -- *); }
 
-# The files that make check leaves out.  Building the released versions alone would take up much of its time.
+# The files that make check leaves out.  Building the released versions alone would take up much of its time.  Each frozen engine
+# keeps one smoke test.
 large_tap_tests()
 {
 	# shellcheck disable=SC2046
-	match_tap_tests $(sed 's/#.*//' "$top/test/t/large-tests") && tap_tests_mentioning /released/
+	match_tap_tests $(sed 's/#.*//' "$top/test/t/large-tests") && tap_tests_mentioning /released/ &&
+		match_tap_tests frozen | grep -vx -e frozen/primary/commits.pl -e frozen/replicated/dml.pl
 }
 
 # tap_set NAME: the files of a set; see TAP_SET in tools/check.
