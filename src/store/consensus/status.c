@@ -236,7 +236,8 @@ static void fill_peer(ConsensusWorker *consensus, MemberStatus *node, const stru
 static void fill_self(ConsensusWorker *consensus, MemberStatus *node)
 {
 	node->self = node->connected = node->applied_known = true;
-	node->applied_slot = database_applied_slot(consensus);
+	node->applied_slot =
+		controller != NULL ? consensus->applied : pg_atomic_read_u64(&paxos_shared->applied_slot);
 	node->end_slot = consensus->status.end;
 	node->bytes_behind = consensus->status.role == PAXOS_LEADER ? 0 : -1;
 	node->last_heard_at = GetCurrentTimestamp();
