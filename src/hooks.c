@@ -482,6 +482,9 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	call.utility.statement = grant_name_all_overloads(copy_definitions_by_query(statement));
 	local_effects_note_statement(false);
 	run_utility(&call);
+	/* An engine that is first used during such a transaction must know which statement took its snapshot. */
+	if (IsolationUsesXactSnapshot())
+		engines_wake();
 	if (is_prepare)
 		session_note_prepare((const PrepareStmt *) statement->utilityStmt);
 	session_after_utility(completion, context == PROCESS_UTILITY_TOPLEVEL);

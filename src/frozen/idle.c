@@ -10,8 +10,10 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_depend.h"
 #include "catalog/pg_namespace.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/inval.h"
 #include "utils/syscache.h"
 
@@ -39,7 +41,7 @@ void idle_wake(void)
 		return;
 	engine_hooks = suspended_hooks;
 	suspended_hooks = NULL;
-	/* The logical engine must know whether the statements that it has missed took a snapshot. */
+	/* The logical engine must assume that the statements that it has missed have used the transaction's snapshot. */
 	reads_statement_end();
 }
 
@@ -49,26 +51,43 @@ static void note_relation_change(Datum argument, int cache, uint32 hash)
 	idle_wake();
 }
 
+/* The lookup is optional, so it must not make a query wait for VACUUM FULL or REINDEX of pg_depend.  Returns false if it would have. */
+static bool find_multiwriter_objects(bool *has_objects)
+{
+	static const Oid relations[] = {DependRelationId, DependDependerIndexId, DependReferenceIndexId};
+	Size n_locked = 0;
+	bool is_free;
+
+	while (n_locked < lengthof(relations) && ConditionalLockRelationOid(relations[n_locked], AccessShareLock))
+		n_locked++;
+	is_free = n_locked == lengthof(relations);
+	if (is_free)
+	{
+		Oid schema = replicated_schema();
+
+		*has_objects = OidIsValid(schema) && dependents_of(NamespaceRelationId, schema) != NIL;
+	}
+	while (n_locked > 0)
+		UnlockRelationOid(relations[--n_locked], AccessShareLock);
+	return is_free;
+}
+
 /* A session that has once found an object keeps its hooks, so that it need not look again after every DDL statement. */
-static bool has_multiwriter_objects(void)
+static bool may_have_multiwriter_objects(void)
 {
 	static uint64 examined = 0;
 	static bool has_objects = false;
+	uint64 changes;
 
 	if (relation_changes == 0)
 	{
 		CacheRegisterSyscacheCallback(RELOID, note_relation_change, (Datum) 0);
 		relation_changes = 1;
 	}
-	if (!has_objects && examined != relation_changes)
-	{
-		uint64 changes = relation_changes;
-		Oid schema = replicated_schema();
-
-		has_objects = OidIsValid(schema) && dependents_of(NamespaceRelationId, schema) != NIL;
+	changes = relation_changes;
+	if (!has_objects && examined != changes && find_multiwriter_objects(&has_objects))
 		examined = changes;
-	}
-	return has_objects;
+	return has_objects || examined != changes;
 }
 
 void idle_begin_query(void)
@@ -82,7 +101,7 @@ void idle_begin_query(void)
 	type_oids_refresh_cache();
 	wakes_before = wakes;
 	/* The lookups may themselves process invalidations. */
-	may_suspend = !objects_are_replicated() && !has_multiwriter_objects() && wakes == wakes_before;
+	may_suspend = !objects_are_replicated() && !may_have_multiwriter_objects() && wakes == wakes_before;
 }
 
 void idle_commit(void)

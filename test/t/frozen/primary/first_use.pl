@@ -20,6 +20,14 @@ sub idle_session
 	return $session;
 }
 
+subtest 'the search for objects waits for no lock' => sub {
+	my ($idle, $locker) = map { idle_session($leader) } 1, 2;
+	$idle->ask($_) for q{SET lock_timeout = '1s'}, 'SELECT 1';
+	$locker->ask($_) for 'CREATE TEMP TABLE scratch ()', 'BEGIN', 'LOCK pg_depend';
+	is($idle->ask('SELECT 1')->{state}, '00000', 'a query runs while pg_depend is locked');
+	$locker->ask('COMMIT');
+};
+
 subtest 'the first replicated schema' => sub {
 	my ($idle, $in_transaction, $on_secondary) = map { idle_session($_) } $leader, $leader, $follower;
 	$in_transaction->ask($_) for 'BEGIN', 'SELECT 1';
