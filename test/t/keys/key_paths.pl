@@ -131,17 +131,22 @@ check_path('forwarded', $second, \&immediate_calls);
 check_path('across shards', $second, \&immediate_calls, split => 1);
 check_path('retried', $second, \&retried_calls, moves => 1);
 
-my $cluster = PaxosKV::Relay->new(nodes => 2, conf => $quiet);
-$cluster->change('CREATE TABLE t (a int); GRANT paxoskv_writer, paxoskv_locker TO app');
-check_path('deferred in primary mode', $cluster->node(1), sub { deferred_calls('INSERT INTO t VALUES (1)') });
+SKIP:
+{
+	skip 'the library lacks primary mode', 3 if $ENV{WITHOUT_ENGINES};
+	my $cluster = PaxosKV::Relay->new(nodes => 2, conf => $quiet);
+	$cluster->change('CREATE TABLE t (a int); GRANT paxoskv_writer, paxoskv_locker TO app');
+	check_path('deferred in primary mode', $cluster->node(1), sub { deferred_calls('INSERT INTO t VALUES (1)') });
+
+	local $ENV{PGUSER} = 'app';
+	check_path('relayed', $cluster->node(2), sub { immediate_calls(); deferred_calls(); });
+	is(try_sql('SHOW paxoskv.node_id')->{out}, 1, '... and that session did run on the primary');
+}
 
 my $physical = PaxosKV::Physical->new(nodes => 2, conf => $quiet);
 
 local $ENV{PGUSER} = 'app';
-check_path('relayed', $cluster->node(2), sub { immediate_calls(); deferred_calls(); });
-is(try_sql('SHOW paxoskv.node_id')->{out}, 1, '... and that session did run on the primary');
-
 check_path('physical', $physical->node(2), sub { immediate_calls(); deferred_calls(); }, primary => $physical->node(1));
-is(try_sql('SHOW paxoskv.node_id')->{out}, 1, '... as did that one, through a standby');
+is(try_sql('SHOW paxoskv.node_id')->{out}, 1, '... and that session did run on the primary, through a standby');
 
 done_testing();
