@@ -134,7 +134,8 @@ comes_to_be_healthy($cluster, $primary);
 	$cluster->node($restarted)->launch;
 	$primary = $cluster->primary(not => $former);
 	ok($primary, 'so does one that rejects the others, even if one of them has lost its stream');
-	$cluster->set_hba($former, @manual);
+	# The former primary may still be restarting as a standby.
+	$cluster->wait_for('the reload', sub { eval { $cluster->set_hba($former, @manual); 1 } });
 	comes_to_be_healthy($cluster, $primary);
 	($good, $bad) = $cluster->standbys;
 }

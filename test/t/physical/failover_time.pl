@@ -18,7 +18,18 @@ my $load = 'INSERT INTO t SELECT generate_series(1, 300000)';
 
 sub pid_of { my ($id, $type) = @_; return $cluster->query($id, "SELECT pid FROM pg_stat_activity WHERE backend_type = '$type'"); }
 sub await_event { my ($id, $event) = @_; return $cluster->wait_for($event, sub { $cluster->query($id, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = '$event'") }); }
-sub limit_backlog { my ($limit) = @_; return map { $cluster->query($_, "ALTER SYSTEM SET paxoskv.max_replay_backlog = '$limit'; SELECT pg_reload_conf()") } $cluster->up_ids; }
+
+# A statement that reloads the configuration could itself be canceled by the new limit, so the signal comes from outside.
+sub limit_backlog
+{
+	my ($limit) = @_;
+	for my $id ($cluster->up_ids)
+	{
+		$cluster->query($id, "ALTER SYSTEM SET paxoskv.max_replay_backlog = '$limit'");
+		$cluster->node($id)->reload;
+	}
+	return;
+}
 
 $cluster->comes_to_show(2, 'SELECT expected_ms, replay_ms FROM paxoskv.stat_failover', '4000|0', 'without a backlog, a failover takes the timeout');
 
@@ -43,10 +54,25 @@ subtest 'a voter whose replay is slow' => sub {
 		$writer->await($cluster->patience);
 		return $result;
 	};
-	# Replay gets just enough time to advance, so that it does not count as stalled.
-	$cluster->freeze(3, $replay);
+	# Replay gets just enough time to advance, so that it does not count as stalled.  If it stops while it holds the spinlock of its
+	# position, the whole server hangs, so it then gets another turn.
+	my $reader = $cluster->client(3);
+	$reader->ask('SELECT 1');
+	my $advance = sub {
+		while (1)
+		{
+			kill 'CONT', $replay;
+			sleep 0.001;
+			$cluster->freeze(3, $replay);
+			$reader->send('SELECT pg_sleep(0.02), pg_last_wal_replay_lsn()');
+			return 1 if $reader->await(1);
+			kill 'CONT', $replay;
+			$reader->await($cluster->patience);
+		}
+	};
+	$advance->();
 	$cluster->query(1, $load) for 1 .. 3;
-	ok($cluster->wait_for('a delay', sub { kill 'CONT', $replay; sleep 0.001; kill 'STOP', $replay; $is_delayed->() }), 'delays commits');
+	ok($cluster->wait_for('a delay', sub { $advance->() && $is_delayed->() }), 'delays commits');
 	comes_to_report($cluster, 2, 'degraded 3 failover A failover would take at least \d+ s.* node 3, which has not advanced', 'once it has stalled, health says so');
 	ok($cluster->wait_for('the end of the delays', sub { !$is_delayed->() }), '... and commits are no longer delayed in vain');
 	limit_backlog('10s');
