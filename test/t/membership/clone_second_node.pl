@@ -56,6 +56,8 @@ mkdir "$data/$_" for qw(pgsql_tmp_clone pgsql_tmp_clone/copied);
 
 # A leader that shuts down cleanly starts a new epoch, which would outdate the copy.
 $cluster->query(2, 'SELECT paxos_transfer_leader(2)');
+# Node 2 has only just restarted, and the donor takes over only once it has noticed that it has a quorum again.
+$cluster->wait_for('the donor to follow', sub { $cluster->query(1, 'SELECT quorum, leader_id FROM paxos_status()') eq 't|2' });
 like(join(' ', $ctl->run('clone', $data)), qr/^0 (?!.*failover).*node 1 the leader.*copying/s,
 	'the running leader hands over and is cloned, with a new copy');
 $cluster->node(2)->{_pid} = ($cluster->node(2)->pid_file)[0];
