@@ -7,6 +7,9 @@
  * - Another process can begin to use an engine only by changing the catalogs or the list of replicated objects.  This session cannot see
  *   such a change without processing its invalidation message, which calls engines_wake().
  * - The session itself can do so only with a utility statement or a function, for which src/hooks.c calls engines_wake().
+ *
+ * The hooks may thus come back in the middle of a statement whose beginning they have missed, and then they assume the worst about it.
+ * For that reason, a secondary can refuse a mere read of a sequence that runs while the first schema becomes replicated.
  */
 #include "postgres.h"
 
@@ -29,6 +32,7 @@
 static const EngineHooks *const *suspended_hooks = NULL;
 /* Set by a query that finds both engines unused, and cleared by whatever might change that. */
 static bool may_suspend = false;
+/* Counts the calls of idle_wake(), so that one during a lookup is noticed. */
 static uint64 wakes = 0;
 /* Counts the changes of pg_class, starting at 1. */
 static uint64 relation_changes = 0;
@@ -97,7 +101,7 @@ void idle_begin_query(void)
 	if (may_suspend || statement_nesting != 0 || MyBackendType != B_BACKEND ||
 		pg_atomic_read_u64(&primary_board->term) != 0)
 		return;
-	/* The first call only notes the current state, so it must not wait until the hooks come back. */
+	/* Its first call records a baseline and refreshes nothing.  If that call came after a copy, the session would keep stale type OIDs. */
 	type_oids_refresh_cache();
 	wakes_before = wakes;
 	/* The lookups may themselves process invalidations. */

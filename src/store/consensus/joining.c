@@ -92,14 +92,13 @@ const char *joining_state(ConsensusWorker *consensus)
 }
 
 /* What is missing: a call on any member. */
-static void describe_call(ConsensusWorker *consensus, const struct paxos_config *found, char *text,
-						  size_t size)
+static void describe_call(ConsensusWorker *consensus, char *text, size_t size)
 {
 	uint32 id = (uint32) paxoskv_node_id;
 	char address[PAXOS_ADDRESS_MAX + 1];
 
 	own_address_guess(address);
-	if (config_keeps(found, id))
+	if (strcmp(joining_state(consensus), "lost") == 0)
 		snprintf(text, size,
 				 "The cluster has a different log directory registered for node %u. If that directory is "
 				 "lost, run on a member: SELECT paxos_replace_node(%u, %u, '%s').",
@@ -117,7 +116,7 @@ void joining_describe(ConsensusWorker *consensus, char *text, size_t size)
 	char error[TRANSPORT_ERROR_MAX];
 
 	if (found != NULL)
-		describe_call(consensus, found, text, size);
+		describe_call(consensus, text, size);
 	else if (consensus->transport != NULL && transport_seed_error(consensus->transport, error))
 		snprintf(text, size, "No node of the cluster has been reached yet (%s).", error);
 	else
