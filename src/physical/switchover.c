@@ -28,6 +28,7 @@
 #include "store/client/members.h"
 #include "store/client/request.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
@@ -353,7 +354,7 @@ static bool await_successor(struct control **control)
 
 /*
  * U4: on a standby, the caller's snapshot would hold up replay, so that the election would have to cancel it.  A statement that reads no
- * table has no use for that snapshot.
+ * table has no use for that snapshot.  Replay may already have seen it, and then waits for the virtual transaction, whatever its xmin.
  */
 static void release_snapshot(void)
 {
@@ -364,6 +365,7 @@ static void release_snapshot(void)
 		return;
 	InvalidateCatalogSnapshot();
 	MyProc->xmin = InvalidTransactionId;
+	VirtualXactLockTableCleanup();
 }
 
 pg_noreturn static void report_failure(uint32 node_id, const struct control *control, bool is_unchanged)
@@ -390,13 +392,16 @@ uint64 switchover_request(uint32 node_id)
 		error_context_stack, client_mark_transfer_unknown,
 		psprintf("The transfer could not be withdrawn for certain, so node %u may still become the primary.",
 				 node_id)};
-	struct control *control = check_transfer(node_id);
-	uint64 former_term = control->term;
+	struct control *control;
+	uint64 former_term;
 	bool is_known;
 	bool outlasts;
 
-	term_unbind_session();
+	injection_point("transfer_request");
 	release_snapshot();
+	control = check_transfer(node_id);
+	former_term = control->term;
+	term_unbind_session();
 	error_context_stack = &unknown_outcome;
 	HOLD_INTERRUPTS();
 	is_known = await_resignation(&control, node_id);
