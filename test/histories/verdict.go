@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -80,12 +81,15 @@ func (c *cluster) judgeKeys(faultCount int, page string) (string, error) {
 
 // ---------------------------------------------------------------- the copies
 
+// A standby has no contents for unlogged relations. Depending on its version, amcheck says so when it skips one.
+var unloggedNotice = regexp.MustCompile(`(?m)^NOTICE:  cannot verify unlogged \w+ "\w+" during recovery, skipping\n`)
+
 // checkStructures runs pg_amcheck on every database of every node. A standby cannot take the locks for --parent-check.
 func (c *cluster) checkStructures() error {
 	amcheck := func(n *node, options ...string) error {
 		command := n.clientCommand("pg_amcheck", append(options, "--all", "--exclude-database=template0", "--heapallindexed")...)
 		// A database without the extension is skipped with only a warning.
-		if output, err := command.CombinedOutput(); err != nil || len(output) > 0 {
+		if output, err := command.CombinedOutput(); err != nil || len(unloggedNotice.ReplaceAll(output, nil)) > 0 {
 			return fmt.Errorf("on %v: %v: %s", n, err, output)
 		}
 		return nil
