@@ -32,3 +32,60 @@ COMMENT ON FUNCTION paxoskv.read_join_state() IS
 
 REVOKE ALL ON FUNCTION paxoskv.read_join_state() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_join_state() TO pg_monitor;
+
+CREATE FUNCTION paxoskv.configure(settings text[], rules text[], replaces bigint)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxoskv_configure'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.check_restart()
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxoskv_check_restart'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.restart_node(node_id integer, started_at timestamptz, lowers boolean)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxoskv_restart_node'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.read_shared_configuration()
+RETURNS TABLE (version bigint, changed_at timestamptz, changed_by text, settings text[], rules text[])
+AS 'MODULE_PATHNAME', 'paxoskv_read_shared_configuration'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 10;
+
+CREATE FUNCTION paxoskv.read_stat_configuration()
+RETURNS TABLE (node_id integer, port integer, started_at timestamptz, version bigint, problem text, overridden text, pending_restart text,
+	only_lowers boolean)
+AS 'MODULE_PATHNAME', 'paxoskv_read_stat_configuration'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
+
+CREATE VIEW paxoskv.shared_configuration AS SELECT * FROM paxoskv.read_shared_configuration();
+CREATE VIEW paxoskv.stat_configuration AS SELECT * FROM paxoskv.read_stat_configuration();
+
+COMMENT ON FUNCTION paxoskv.configure(text[], text[], bigint) IS
+	'has the nodes check these settings and login rules, makes them the version after "replaces", and returns its number';
+COMMENT ON FUNCTION paxoskv.check_restart() IS 'fails unless the nodes would start with their present files, for "paxosctl restart"';
+COMMENT ON FUNCTION paxoskv.restart_node(integer, timestamptz, boolean) IS 'asks a node to restart, for "paxosctl restart"';
+COMMENT ON FUNCTION paxoskv.read_shared_configuration() IS 'the rows of paxoskv.shared_configuration';
+COMMENT ON FUNCTION paxoskv.read_stat_configuration() IS 'the rows of paxoskv.stat_configuration';
+COMMENT ON VIEW paxoskv.shared_configuration IS 'the last 100 versions of the settings and login rules that all nodes share';
+COMMENT ON COLUMN paxoskv.shared_configuration.version IS 'the highest is in effect; 0 stands for this node''s files until there is a first one';
+COMMENT ON COLUMN paxoskv.shared_configuration.changed_at IS 'when the version was made';
+COMMENT ON COLUMN paxoskv.shared_configuration.changed_by IS 'role that made it';
+COMMENT ON COLUMN paxoskv.shared_configuration.settings IS 'settings, in the form name=value';
+COMMENT ON COLUMN paxoskv.shared_configuration.rules IS 'lines of pg_hba.conf, in order';
+COMMENT ON VIEW paxoskv.stat_configuration IS 'the state of each member''s configuration; NULL if the member does not answer';
+COMMENT ON COLUMN paxoskv.stat_configuration.node_id IS 'node ID of the member';
+COMMENT ON COLUMN paxoskv.stat_configuration.port IS 'its SQL port';
+COMMENT ON COLUMN paxoskv.stat_configuration.started_at IS 'when its server started';
+COMMENT ON COLUMN paxoskv.stat_configuration.version IS 'version of the shared configuration that it has applied, or 0';
+COMMENT ON COLUMN paxoskv.stat_configuration.problem IS 'why it does not apply the latest version';
+COMMENT ON COLUMN paxoskv.stat_configuration.overridden IS 'shared settings for which it has a value of its own, and pg_hba.conf if its own rules come first';
+COMMENT ON COLUMN paxoskv.stat_configuration.pending_restart IS 'settings whose change awaits a restart';
+COMMENT ON COLUMN paxoskv.stat_configuration.only_lowers IS 'whether all of those have to be lowered on the primary first';
+
+REVOKE ALL ON FUNCTION paxoskv.configure(text[], text[], bigint), paxoskv.restart_node(integer, timestamptz, boolean),
+	paxoskv.check_restart(), paxoskv.read_shared_configuration(), paxoskv.read_stat_configuration() FROM PUBLIC;
+REVOKE ALL ON paxoskv.shared_configuration, paxoskv.stat_configuration FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION paxoskv.read_stat_configuration() TO pg_monitor;
+GRANT SELECT ON paxoskv.stat_configuration TO pg_monitor;

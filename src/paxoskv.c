@@ -6,13 +6,18 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
 #include "fmgr.h"
 #include "miscadmin.h"
 
 #include "pg_compat.h"
 #include "hooks.h"
 #include "serving/guard/login_guard.h"
+#include "serving/health/readiness.h"
+#include "store/configuration/trial.h"
 #include "store/engine/engine.h"
+#include "store/shared/restart.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -36,9 +41,16 @@ void _PG_init(void)
 	if (!process_shared_preload_libraries_in_progress)
 		return;
 	paxoskv_settings_define();
-	if (IsBinaryUpgrade || !engines_choose())
+	readiness_define();
+	if (trial_begin() || IsBinaryUpgrade || !engines_choose())
 		return;
 	paxoskv_settings_check();
+	/* Physical mode has more reasons to restart, and prepares for them itself. */
+	if (IsPostmasterEnvironment && !paxoskv_physical && access(COMMAND_LINE_FILE, R_OK) == 0)
+	{
+		restart_save_command_line();
+		restart_prepare(NULL);
+	}
 	hooks_install();
 	*find_rendezvous_variable(LOGIN_GUARD) = &node;
 	workers_register();

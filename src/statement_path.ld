@@ -13,7 +13,7 @@ SECTIONS
 		*(.text.tracking_settle* .text.tracking_send_status* .text.pins_find* .text.pins_note_utility* .text.prepared_settle*)
 		*(.text.prepared_note_encoding* .text.prepared_note_bind* .text.prepared_keeps_unnamed* .text.origins_check_description*)
 		*(.text.session_await_request* .text.session_retire_mark* .text.follow_reload* .text.wait_for_request*)
-		*(.text.discards_message* .text.replies_wait_for_client*)
+		*(.text.replies_discard_input* .text.replies_wait_for_client*)
 		/* Statements */
 		*(.text.on_executor_* .text.start_executor* .text.run_executor* .text.executor_run* .text.end_statement*)
 		*(.text.on_object_access* .text.on_utility* .text.run_utility* .text.call_engines* .text.call_next*)
@@ -26,6 +26,7 @@ SECTIONS
 		*(.text.protect_omit_from_dump* .text.dumped_source*)
 		*(.text.commit_is_* .text.session_check_statement* .text.session_*_utility* .text.session_note_*)
 		*(.text.session_mark_function* .text.session_mark_target* .text.note_clients_statement* .text.process_ids_note_function*)
+		*(.text.readers_note_utility* .text.readers_end_transaction*)
 		*(.text.term_check_session* .text.bind_session* .text.term_begin_write* .text.term_end_write* .text.primary_active_term*)
 		*(.text.primary_own_backend* .text.primary_set_writing*)
 		/* Commits */

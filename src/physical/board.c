@@ -68,7 +68,14 @@ void physical_board_attach(void)
 	pg_atomic_init_u32(&board->commit_delay_ms, 0);
 	pg_atomic_init_u32(&board->is_stopping, 0);
 	pg_atomic_init_u64(&board->preference_slot, 0);
+	pg_atomic_init_u64(&board->folded_slot, 0);
+	pg_atomic_init_u64(&board->keys_lsn, 0);
+	pg_atomic_init_u64(&board->visible_slot, 0);
 	pg_atomic_init_u64(&board->role_checked_ms, 0);
+	SpinLockInit(&board->freshness.mutex);
+	board->freshness.runner = NO_PROC;
+	ConditionVariableInit(&board->freshness.ended[0]);
+	ConditionVariableInit(&board->freshness.ended[1]);
 	SpinLockInit(&board->receiver.mutex);
 	board->receiver.procno = NO_PROC;
 	SpinLockInit(&board->senders.mutex);
@@ -140,6 +147,27 @@ bool physical_is_current(const struct control *control)
 {
 	return control_has_report_of(control, control_place(control, (uint32) paxoskv_node_id),
 								 physical_board->life);
+}
+
+/* A cluster that has formed with this release may not have raised its version yet. */
+bool physical_is_being_upgraded(void)
+{
+	const struct paxos_config *config = &physical_board->control.config;
+	bool had_older_member = false;
+
+	if (shmem_cluster_version() >= 7)
+		return false;
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	for (uint32 i = 0; i < config->n_members; i++)
+		had_older_member |= version_in_features(config->members[i].features) < 7;
+	LWLockRelease(primary_board->lock);
+	return had_older_member;
+}
+
+/* The round polls too, so this needs no lock. */
+void physical_wake_round(void)
+{
+	shmem_wake_proc(*(volatile int *) &physical_board->freshness.runner);
 }
 
 void physical_set_trouble(const char *sentence)
@@ -287,6 +315,11 @@ uint64 board_publish(uint64 first_slot)
 		LWLockRelease(primary_board->lock);
 		has_changed = false;
 		primary_wake(TERM_KEEPER);
+	}
+	if (folded.slot > pg_atomic_read_u64(&physical_board->folded_slot))
+	{
+		(void) pg_atomic_exchange_u64(&physical_board->folded_slot, folded.slot);
+		physical_wake_round();
 	}
 	return folded.durable_slot;
 }

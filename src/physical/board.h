@@ -23,6 +23,8 @@
  *	 decoding.c			lets consumers of logical decoding continue after a failover
  *	 commit.c			commits that only a quorum can end, and tickets in the WAL
  *	 statements.c		which statements may run on this node
+ *	 readers.c			the sessions that stay on a standby for bounded or fresh reads
+ *	 freshness.c		proves that this node has all acknowledged commits, and bounds how far it is behind
  *	 postmaster.c		starts every server as a standby, and restarts it under the same process ID
  *	 member_guard.c		keeps the data from being used or changed outside the cluster
  *	 local_wal.c		finds a former primary's recovery point, and what a rewind would miss
@@ -40,6 +42,7 @@
 #include "postgres.h"
 
 #include "port/atomics.h"
+#include "storage/condition_variable.h"
 #include "storage/spin.h"
 
 #include "physical/rules/steward.h"
@@ -60,6 +63,14 @@ typedef struct Permit
 	struct wal_position reach;
 } Permit;
 
+/* U42: an answer of the primary, which also counts for all earlier pings. */
+typedef struct Pong
+{
+	uint64 ping;
+	uint64 term;
+	uint64 lsn; /* the end of its WAL */
+} Pong;
+
 typedef struct ReceiverBoard
 {
 	slock_t mutex;
@@ -72,9 +83,22 @@ typedef struct ReceiverBoard
 	uint64 verdict_term;
 	enum stream_verdict verdict;
 	uint64 pings_asked;
-	uint64 pings_answered;
-	uint64 primary_lsn; /* the end of the primary's WAL, as of its last message */
+	Pong pong;
 } ReceiverBoard;
+
+/* See freshness.c. */
+typedef struct FreshnessBoard
+{
+	slock_t mutex;
+	int runner; /* the backend that runs round n_begun, or NO_PROC */
+	uint64 n_begun;
+	uint64 n_passed;
+	uint64 slot; /* the read index of round n_passed */
+	ConditionVariable
+		ended[2]; /* for even and odd rounds, so that the end of one does not wake those who await the next */
+	bool is_wanted;    /* a session has asked for the next field, so the WAL keeper maintains it */
+	uint64 current_ms; /* this node has all commits from before that time, by boot_clock_ms(); or 0 */
+} FreshnessBoard;
 
 typedef struct Sender
 {
@@ -128,12 +152,19 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 commit_delay_ms;
 	pg_atomic_uint32 is_stopping;
 
-	/* Written by the consensus worker: the last slot that has set a preference. */
-	pg_atomic_uint64 preference_slot;
+	/* Written by the consensus worker. */
+	pg_atomic_uint64 preference_slot; /* the last one that has set a preference */
+	pg_atomic_uint64 folded_slot;     /* "control" is as of this one, even if it names an earlier one */
+
+	/* Written by apply: the end of its last commit. */
+	pg_atomic_uint64 keys_lsn;
+	/* Written by readers: the store's tables have at least this slot. */
+	pg_atomic_uint64 visible_slot;
 
 	pg_atomic_uint64 role_checked_ms;
 	ReceiverBoard receiver;
 	SendersBoard senders;
+	FreshnessBoard freshness;
 } PhysicalBoard;
 
 extern PhysicalBoard *physical_board;
@@ -149,6 +180,11 @@ extern uint32 physical_live_places(const struct control *control);
 
 /* U1: whether this life's first report has come back through the log.  Until then, the control state may be an old one. */
 extern bool physical_is_current(const struct control *control);
+
+/* X7: whether a member may still run version 0.6.0.  This can be deleted in 0.8.0. */
+extern bool physical_is_being_upgraded(void);
+/* Wakes the backend that is running a round of freshness.c, if there is one. */
+extern void physical_wake_round(void);
 
 static inline bool wait_is_of_class(uint32 wait_event, uint32 class)
 {

@@ -401,6 +401,9 @@ void physical_end_transaction(XactEvent event)
 		session_expect_commit();
 	}
 	has_counted = false;
+	if (event == XACT_EVENT_COMMIT && am_state_writer() &&
+		XactLastCommitEnd > pg_atomic_read_u64(&physical_board->keys_lsn))
+		pg_atomic_write_u64(&physical_board->keys_lsn, XactLastCommitEnd);
 	if (event != XACT_EVENT_ABORT && shield.is_raised)
 		check_wait(event);
 	lower_shield(event != XACT_EVENT_ABORT && statement_nesting == 0);

@@ -14,9 +14,11 @@
 #include "physical/database_copies.h"
 #include "physical/decoding.h"
 #include "physical/engine.h"
+#include "physical/freshness.h"
 #include "physical/member_guard.h"
 #include "physical/outcomes.h"
 #include "physical/postmaster.h"
+#include "physical/readers.h"
 #include "physical/receiver.h"
 #include "physical/rejoin.h"
 #include "physical/replay.h"
@@ -47,6 +49,7 @@ const Controller physical_controller = {
 	.folded_slot = board_folded_slot,
 	.has_earlier_keys = board_has_earlier_keys,
 	.read_term = board_read_term,
+	.await_keys = readers_await_keys,
 };
 
 /* ---------------------------------------------------------------- hooks */
@@ -119,6 +122,7 @@ static void finish(XactEvent event)
 	if (am_db_walsender)
 		decoding_hold_back();
 	physical_end_transaction(event);
+	readers_end_transaction();
 }
 
 const EngineHooks physical_hooks = {
@@ -173,6 +177,8 @@ const Replicator physical_replicator = {
 	.type_is_shared = type_is_shared,
 	.has_draws = has_draws,
 	.catch_up = receiver_catch_up,
+	.is_within_lag_bound = freshness_is_within_bound,
+	.begin_reading = readers_follow_setting,
 	.mark = physical_mark,
 	.admit_peer = senders_admit,
 	.transfer = switchover_request,

@@ -1,8 +1,8 @@
 /*
  * postmaster.c - starts every server as a standby, overrides its settings, and restarts it under the same process ID.
  *
- * A primary cannot turn into a standby without a restart, and there is no daemon that could start it again.  So the postmaster executes
- * its own program once more, from an exit callback.  Whatever supervises it sees one process that never ends.
+ * A primary cannot turn into a standby without a restart, so the postmaster executes itself again (store/shared/restart.c).  It also does
+ * that after failures that would otherwise end it.
  */
 #include "postgres.h"
 
@@ -28,6 +28,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
+#include "base/physical_files.h"
 #include "physical/disk_space.h"
 #include "physical/local_wal.h"
 #include "physical/member_guard.h"
@@ -38,14 +39,12 @@
 #include "physical/timelines.h"
 #include "physical/tunnel.h"
 #include "store/shared/clock.h"
+#include "store/shared/restart.h"
 #include "store/shared/settings.h"
 #include "store/shared/vitals.h"
 
-/* Set in the environment of a postmaster that has restarted itself, to the fields of Failures. */
-#define RESTARTED "PAXOSKV_RESTARTED"
-/* Likewise, followed by the name of a setting: the least value that it needs. */
+/* Set in the environment of a postmaster that has restarted itself, followed by the name of a setting: the least value that it needs. */
 #define RAISED "PAXOSKV_RAISED_"
-#define LOWER_SIGNAL_FILE "paxoskv_lower.signal"
 #define POLL_MS 20
 /* Longer than a relay probes the port; see has_backend_crashed(). */
 #define CRASH_LINGER_MS 2000
@@ -58,17 +57,10 @@
 #define CLONE_PAUSE_S 3600
 /* A new postmaster has to write postmaster.pid before it loads this library, and exits for good if it cannot. */
 #define RESTART_DISK_BYTES (1024 * 1024)
-/* The postmaster itself has only a few files, and one socket for each address. */
-#define FILES_MAX 1024
-/* PostgreSQL's defaults.  Each standby needs one WAL sender, and two and a replication slot while it clones. */
-#define SENDERS_AND_SLOTS_MIN 10
 
 /* Outlasts the server's shared memory. */
 typedef struct Restarts
 {
-	volatile pid_t requester;
-	volatile unsigned int
-		limit_s; /* if not 0, the restart's shutdown becomes an immediate one after that time */
 	volatile bool has_run;
 	pthread_mutex_t life;       /* see postmaster_is_alive() */
 	volatile bool has_replayed; /* recovery has reached the end of the WAL */
@@ -82,21 +74,12 @@ typedef struct Failures
 	long cloned_s;    /* when a clone was last used as the remedy, by the boot clock; or 0 */
 } Failures;
 
-static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
-
 static Restarts *restarts;
 static pthread_mutex_t life_while_held;
-static volatile sig_atomic_t is_stopped = false;
-static struct sigaction server_actions[NSIG];
 static int n_lives = 0;
 static Failures failures;
 static Hold hold = HOLD_NONE;
 static uint64 held_ms;
-static char **arguments;
-static int first_output[2];
-/* The value of NOTIFY_SOCKET, or NULL, and its first character. */
-static char *notify_socket;
-static char notify_start;
 
 /* ---------------------------------------------------------------- noticing the postmaster's death */
 
@@ -127,42 +110,6 @@ bool postmaster_is_alive(void)
 
 /* ---------------------------------------------------------------- restarting */
 
-/* The paths on the original command line may be relative to a directory that the server has left. */
-static void save_command_line(void)
-{
-	FILE *file = AllocateFile("/proc/self/cmdline", "r");
-	List *words = NIL;
-	char *word = NULL;
-	size_t size = 0;
-
-	if (file == NULL)
-		ereport(FATAL,
-				(errcode_for_file_access(), errmsg("could not open file \"%s\": %m", "/proc/self/cmdline")));
-	while (getdelim(&word, &size, '\0', file) >= 0)
-		words = lappend(words, pstrdup(words == NIL ? my_exec_path : word));
-	free(word);
-	(void) FreeFile(file);
-	if (getenv(RESTARTED) == NULL)
-		words = list_concat(words, list_make5("-D", DataDir, psprintf("--config-file=%s", ConfigFileName),
-											  psprintf("--hba-file=%s", HbaFileName),
-											  psprintf("--ident-file=%s", IdentFileName)));
-	arguments = tunnel_make_arguments(words);
-	first_output[0] = dup(STDOUT_FILENO);
-	first_output[1] = dup(STDERR_FILENO);
-}
-
-/* Sleeps with all signals blocked.  Returns false if the server is to stop. */
-static bool pause_unless_stopped(long ms)
-{
-	sigset_t signals;
-
-	(void) sigemptyset(&signals);
-	for (size_t i = 0; i < lengthof(stop_signals); i++)
-		(void) sigaddset(&signals, stop_signals[i]);
-	is_stopped |= sigtimedwait(&signals, NULL, &(struct timespec){ms / 1000, ms % 1000 * 1000000}) > 0;
-	return !is_stopped;
-}
-
 /* U39: the node has to run to tell of its full disk, and to free space.  Recovery would use up the ballast's space again, so it is held back. */
 static void make_room_for_restart(void)
 {
@@ -175,31 +122,14 @@ static void make_room_for_restart(void)
 			"paxoskv will restart the server once the disk of its data directory has some free space\n");
 }
 
-/* A stop signal that arrives later stays pending for the new postmaster. */
 static void execute_again(long pause_ms)
 {
-	sigset_t all;
-
-	(void) sigfillset(&all);
-	(void) sigprocmask(SIG_SETMASK, &all, NULL);
-	if (!is_stopped)
+	if (restart_pause(0))
 		make_room_for_restart();
-	while (!is_stopped && pause_unless_stopped(pause_ms) && disk_has_less_than(".", RESTART_DISK_BYTES, 1))
+	while (restart_pause(pause_ms) && disk_has_less_than(".", RESTART_DISK_BYTES, 1))
 		pause_ms = FAILURE_PAUSE_MS;
-	if (is_stopped)
-		return;
-	if (notify_socket != NULL)
-		notify_socket[0] = notify_start;
-	(void) setenv(RESTARTED, psprintf("%d %d %ld", failures.count, failures.lacked_space, failures.cloned_s),
-				  1);
-	/* The logging collector exits once its pipe is closed. */
-	(void) dup2(first_output[0], STDOUT_FILENO);
-	(void) dup2(first_output[1], STDERR_FILENO);
-	for (int file = STDERR_FILENO + 1; file < FILES_MAX; file++)
-		(void) close(file);
-	(void) execv(my_exec_path, arguments);
-	write_stderr("could not execute \"%s\": %m\n", my_exec_path);
-	_exit(1);
+	if (restart_pause(0))
+		restart_execute(psprintf("%d %d %ld", failures.count, failures.lacked_space, failures.cloned_s));
 }
 
 static bool has_had_wal(void)
@@ -232,13 +162,13 @@ static void at_exit(int code, Datum argument)
 	(void) alarm(0);
 	if (node_file != NULL)
 		member_guard_repair();
-	if (!is_stopped)
+	if (restart_pause(0))
 		pass_on_resources();
 	if (restarts->has_replayed)
 		failures.count = 0;
 	if (postmaster_hold() == HOLD_FOR_CLONE && node_file->phase != REJOIN_NONE)
 		failures.cloned_s = (long) (boot_clock_ms() / 1000);
-	if (restarts->requester != 0)
+	if (restart_is_requested())
 		execute_again(0);
 	else if (code != 0 && postmaster_lacks_resources())
 		execute_again(FAILURE_PAUSE_MS);
@@ -252,49 +182,13 @@ static void at_exit(int code, Datum argument)
 		execute_again(FAILURE_PAUSE_MS);
 }
 
-/* The workers have exited by then, so only the postmaster can watch the time. */
-static void on_alarm(int number)
-{
-	restarts->requester = getpid();
-	(void) kill(getpid(), SIGQUIT);
-}
-
-/* A stop signal from anyone else wins over a restart.  systemd must not hear "STOPPING=1" of a restart, or it would kill the server. */
-static void on_stop_signal(int number, siginfo_t *sender, void *context)
-{
-	if (restarts->requester == 0 || sender->si_pid != restarts->requester)
-		is_stopped = true;
-	else if (notify_socket != NULL)
-		notify_socket[0] = '\0';
-	if (is_stopped)
-		(void) alarm(0);
-	else if (number == SIGINT && restarts->limit_s != 0 && signal(SIGALRM, on_alarm) != SIG_ERR)
-		(void) alarm(restarts->limit_s);
-	if ((server_actions[number].sa_flags & SA_SIGINFO) != 0)
-		server_actions[number].sa_sigaction(number, sender, context);
-	else
-		server_actions[number].sa_handler(number);
-}
-
 static void prepare_restarts(void)
 {
 	restarts = mmap(NULL, sizeof(Restarts), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (restarts == MAP_FAILED)
 		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
 	hold_life();
-	if ((notify_socket = getenv("NOTIFY_SOCKET")) != NULL)
-		notify_start = notify_socket[0];
-	on_proc_exit(at_exit, (Datum) 0);
-	for (size_t i = 0; i < lengthof(stop_signals); i++)
-	{
-		struct sigaction action;
-
-		(void) sigaction(stop_signals[i], NULL, &action);
-		server_actions[stop_signals[i]] = action;
-		action.sa_sigaction = on_stop_signal;
-		action.sa_flags |= SA_SIGINFO;
-		(void) sigaction(stop_signals[i], &action, NULL);
-	}
+	restart_prepare(at_exit);
 }
 
 void postmaster_note_running(void)
@@ -355,17 +249,9 @@ static void hold_recovery_if_it_fails(void)
 				  errdetail_internal("%s", postmaster_explain_hold())));
 }
 
-void postmaster_restart_cleanly(unsigned int limit_s)
-{
-	restarts->limit_s = limit_s;
-	restarts->requester = MyProcPid;
-	(void) kill(PostmasterPid, SIGINT);
-}
-
 void postmaster_restart(int signal_number)
 {
-	restarts->requester = MyProcPid;
-	(void) kill(PostmasterPid, signal_number);
+	restart_request(signal_number, 0);
 	proc_exit(0);
 }
 
@@ -488,7 +374,7 @@ pg_noreturn static void rejoin(void)
 
 	failures.count = 0;
 	while (job > 0 && waitpid(job, &status, WNOHANG) == 0)
-		if (!pause_unless_stopped(POLL_MS))
+		if (!restart_pause(POLL_MS))
 			(void) kill(-job, SIGKILL);
 	execute_again(status == 0 ? 0 : FAILURE_PAUSE_MS);
 	proc_exit(0);
@@ -541,7 +427,7 @@ bool postmaster_runs_restored_data(void)
 	override("archive_command", "");
 	override("archive_library", "");
 	(void) raise_resources(false);
-	save_command_line();
+	restart_save_command_line();
 	prepare_restarts();
 	next_redo = RmgrTable[RM_XLOG_ID].rm_redo;
 	RmgrTable[RM_XLOG_ID].rm_redo = redo_while_restoring;
@@ -574,7 +460,7 @@ void postmaster_start(void)
 						errmsg("cannot run in single-user mode while paxoskv.physical is on"),
 						errdetail("The server would write WAL that its cluster does not know of.")));
 	open_node_file();
-	save_command_line();
+	restart_save_command_line();
 	if (getenv(RESTARTED) != NULL && sscanf(getenv(RESTARTED), "%d %d %ld", &failures.count,
 											&failures.lacked_space, &failures.cloned_s) != 3)
 		failures = (Failures){0};

@@ -41,7 +41,5 @@ extern bool postmaster_lacks_resources(void);
 extern bool postmaster_has_stale_settings(void);
 /* SIGINT requests a fast shutdown first, and SIGQUIT an immediate one.  If the server is being stopped anyway, it stays down. */
 pg_noreturn extern void postmaster_restart(int signal_number);
-/* Requests a fast shutdown, which becomes an immediate one after that many seconds, and returns. */
-extern void postmaster_restart_cleanly(unsigned int limit_s);
 
 #endif /* PAXOSKV_PHYSICAL_POSTMASTER_H */

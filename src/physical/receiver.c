@@ -39,12 +39,12 @@
 /* A type byte and a length. */
 #define HEADER_BYTES 5
 #define READ_BYTES (256 * 1024)
-/* The messages of the streaming replication protocol.  Two of them are followed by a position that matters here. */
+/* The messages of the streaming replication protocol.  The last byte of a keepalive or a status update asks for the other. */
 #define COPY_BOTH 'W'
 #define WAL_DATA 'w'
 #define KEEPALIVE 'k'
 #define STATUS_UPDATE 'r'
-#define WAL_END_OFFSET(type) ((type) == WAL_DATA ? 9 : 1)
+#define WAL_END_OFFSET 1
 #define FLUSHED_OFFSET 9
 #define FEEDBACK 'h'
 #define CATALOG_XMIN_OFFSET 17
@@ -56,7 +56,10 @@ struct WalReceiverConn
 	uint64 n_fences;
 	Reply reply;
 	struct wal_position start; /* of the current stream: its timeline, and how far replay had come */
-	uint64 ping;
+	uint64 n_asked;            /* how many keepalives this stream has asked for */
+	uint64 n_answered;
+	uint64 ping;          /* the one in flight, or 0 */
+	uint64 ping_position; /* the value of n_asked that was its request */
 	StringInfoData input; /* its cursor is at the next message */
 	bool is_drained;      /* the last read has emptied the socket */
 };
@@ -310,6 +313,7 @@ static bool start_streaming(WalReceiverConn *unused, const WalRcvStreamOptions *
 	(void) run_command(
 		psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(start), connection.start.timeline),
 		&type);
+	connection.n_asked = connection.n_answered = connection.ping = 0;
 	SpinLockAcquire(&board->mutex);
 	board->is_streaming = true;
 	board->received_ms = boot_clock_ms();
@@ -336,20 +340,48 @@ static void disconnect(WalReceiverConn *unused)
 
 /* ---------------------------------------------------------------- the stream */
 
+/* U42: a keepalive that does not itself ask for a reply answers a request, and the sender answers those in order. */
 static void note_message(const StringInfoData *message)
 {
-	char type = message->data[0];
+	bool is_answer = message->len > WAL_END_OFFSET + (int) sizeof(XLogRecPtr) &&
+					 message->data[0] == KEEPALIVE && message->data[message->len - 1] == 0;
+	bool is_pong = is_answer && ++connection.n_answered >= connection.ping_position && connection.ping != 0;
 	uint64 now_ms = boot_clock_ms();
+	bool has_next;
 
-	if (message->len < WAL_END_OFFSET(type) + (int) sizeof(XLogRecPtr))
-		return;
 	SpinLockAcquire(&board->mutex);
-	board->primary_lsn = get_lsn(message->data + WAL_END_OFFSET(type));
-	if (type == WAL_DATA)
+	if (message->len > 0 && message->data[0] == WAL_DATA)
 		board->received_ms = now_ms;
-	else
-		board->pings_answered = Max(board->pings_answered, connection.ping);
+	if (is_pong)
+		board->pong =
+			(Pong){connection.ping, connection.control->term, get_lsn(message->data + WAL_END_OFFSET)};
+	has_next = board->pings_asked > board->pong.ping;
 	SpinLockRelease(&board->mutex);
+	if (!is_pong)
+		return;
+	connection.ping = 0;
+	physical_wake_round();
+	if (has_next)
+		WalRcvForceReply();
+}
+
+/* Replay has the receiver send a status update whenever it runs out of WAL, which a round may be waiting for. */
+static void add_ping(char *asks_for_keepalive)
+{
+	ReceiverBoard copy;
+
+	SpinLockAcquire(&board->mutex);
+	copy = *board;
+	SpinLockRelease(&board->mutex);
+	if (connection.ping == 0 && copy.pings_asked > copy.pong.ping)
+	{
+		*asks_for_keepalive = 1;
+		connection.ping = copy.pings_asked;
+		connection.ping_position = connection.n_asked + 1;
+	}
+	else if (connection.ping == 0 && GetXLogReplayRecPtr(NULL) >= copy.pong.lsn)
+		physical_wake_round();
+	connection.n_asked += *asks_for_keepalive != 0;
 }
 
 static int receive(WalReceiverConn *unused, char **bytes, pgsocket *socket)
@@ -375,10 +407,7 @@ static int receive(WalReceiverConn *unused, char **bytes, pgsocket *socket)
 	return body.len;
 }
 
-/*
- * U17: a sender breaks off only at the end of a record or of a page, so any other position is one at which replay can end.  The last byte of
- * a status update asks for a keepalive.
- */
+/* U17: a sender breaks off only at the end of a record or of a page, so any other position is one at which replay can end. */
 static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 {
 	char message[64] = {'d'};
@@ -403,11 +432,7 @@ static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 			memset(message + HEADER_BYTES + FLUSHED_OFFSET, 0, sizeof(XLogRecPtr));
 		else if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)
 			node_file_note((struct wal_position){connection.start.timeline, flushed});
-		SpinLockAcquire(&board->mutex);
-		if (board->pings_asked > connection.ping)
-			message[HEADER_BYTES + length - 1] = 1;
-		connection.ping = board->pings_asked;
-		SpinLockRelease(&board->mutex);
+		add_ping(&message[HEADER_BYTES + length - 1]);
 	}
 	/* An exiting receiver must not wait for anything. */
 	if (!proc_exit_inprogress && !link_send_bytes(&connection.link, message, HEADER_BYTES + length))
@@ -521,30 +546,41 @@ bool receiver_describe(struct steward_facts *facts)
 	return copy.is_parked && copy.permit.term == 0;
 }
 
-/* Returns the end of the WAL that the primary has sent, or 0. */
-static XLogRecPtr ping(uint64 deadline)
+uint64 receiver_ping(void)
 {
-	XLogRecPtr lsn = 0;
 	uint64 number;
 
 	SpinLockAcquire(&board->mutex);
 	number = ++board->pings_asked;
 	SpinLockRelease(&board->mutex);
-	while (lsn == 0 && request_time_left(deadline) > 0)
-	{
-		WalRcvForceReply();
-		term_sleep(1);
-		SpinLockAcquire(&board->mutex);
-		lsn = board->pings_answered >= number ? board->primary_lsn : 0;
-		SpinLockRelease(&board->mutex);
-	}
-	return lsn;
+	WalRcvForceReply();
+	return number;
 }
 
-/* A sender answers before it looks for new WAL, so only the second answer covers all that was committed before the call. */
+Pong receiver_last_pong(void)
+{
+	Pong pong;
+
+	SpinLockAcquire(&board->mutex);
+	pong = board->pong;
+	SpinLockRelease(&board->mutex);
+	return pong;
+}
+
+/* Returns the end of the primary's WAL, or 0. */
+static XLogRecPtr ping(uint64 deadline)
+{
+	uint64 number = receiver_ping();
+
+	while (receiver_last_pong().ping < number && request_time_left(deadline) > 0)
+		term_sleep(1);
+	return receiver_last_pong().ping >= number ? receiver_last_pong().lsn : 0;
+}
+
+/* A sender of version 0.6.0 answers before it looks for new WAL, so only its second answer covers what was committed before the call. */
 bool receiver_catch_up(uint64 deadline)
 {
-	XLogRecPtr lsn = ping(deadline) != 0 ? ping(deadline) : 0;
+	XLogRecPtr lsn = !physical_is_being_upgraded() || ping(deadline) != 0 ? ping(deadline) : 0;
 
 	/* The primary's position can be in the middle of a record, which the next one completes. */
 	while (lsn != 0 && GetXLogReplayRecPtr(NULL) < lsn && request_time_left(deadline) > 0)

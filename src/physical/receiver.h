@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "physical/rules/steward.h"
+#include "physical/board.h"
 
 /* In the postmaster. */
 extern void receiver_install(void);
@@ -19,5 +19,8 @@ extern bool receiver_describe(struct steward_facts *facts);
 
 /* See Replicator.catch_up. */
 extern bool receiver_catch_up(uint64 deadline);
+/* U42: asks the primary for the end of its WAL, and returns the number of that ping. */
+extern uint64 receiver_ping(void);
+extern Pong receiver_last_pong(void);
 
 #endif /* PAXOSKV_PHYSICAL_RECEIVER_H */

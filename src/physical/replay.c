@@ -90,9 +90,14 @@ static bool may_wait_for_client(uint32 event)
 		   event != WAIT_EVENT_RECOVERY_PAUSE;
 }
 
+bool replay_awaits_reader(void)
+{
+	return is_conflict(wait_event());
+}
+
 bool replay_is_held(void)
 {
-	return is_conflict(wait_event()) || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
+	return replay_awaits_reader() || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
 }
 
 bool replay_awaits_stream(void)

@@ -36,11 +36,13 @@
 #include "serving/relay/dial.h"
 #include "serving/session/builtins.h"
 #include "serving/term/term.h"
+#include "store/client/port.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
+#include "store/shared/workers.h"
 
 /* The version, the term, the store ID, and the position from which to stream, whose timeline is 0 for a copy. */
 #define REQUEST_FORMAT(store) "1 %llu " store " %u %llu"
@@ -62,6 +64,44 @@ static char *store_text(const struct control *control, uint32 node_id)
 		(void) hex_encode((const char *) &control->config.members[place].store_id, sizeof(struct paxos_id),
 						  text);
 	return text;
+}
+
+/* ---------------------------------------------------------------- answering pings */
+
+/* The type, the sender's position, its time, and whether it wants a reply. */
+#define KEEPALIVE_BYTES 18
+
+static const PQcommMethods *next_methods;
+
+/*
+ * U42: PostgreSQL would tell how far it has sent.  The flushed position covers every commit that any session on any node can have seen.  Apply
+ * commits asynchronously, so its WAL is flushed first, and so is the rest of a record that a standby could otherwise not replay.
+ */
+static void put_message(char type, const char *body, size_t length)
+{
+	char keepalive[KEEPALIVE_BYTES];
+	uint64 lsn;
+
+	if (type == 'd' && length == sizeof(keepalive) && body[0] == 'k')
+	{
+		XLogFlush(pg_atomic_read_u64(&physical_board->keys_lsn));
+		if ((lsn = GetFlushRecPtr(NULL)) % XLOG_BLCKSZ == 0)
+			XLogFlush(lsn = worker_wal_end());
+		lsn = pg_hton64(lsn);
+		body = memcpy(keepalive, body, length);
+		memcpy(keepalive + 1, &lsn, sizeof(lsn));
+	}
+	next_methods->putmessage_noblock(type, body, length);
+}
+
+static void serve_pings(void)
+{
+	static PQcommMethods methods;
+
+	next_methods = PqCommMethods;
+	methods = *next_methods;
+	methods.putmessage_noblock = put_message;
+	PqCommMethods = &methods;
 }
 
 /* ---------------------------------------------------------------- on the node that logs in */
@@ -201,6 +241,7 @@ static bool try_take_entry(uint64 term, uint32 node_id)
 	if (entry == NULL)
 		return false;
 	on_shmem_exit(release_entry, PointerGetDatum(entry));
+	serve_pings();
 	if (quorum > 0)
 		SetConfigOption("synchronous_standby_names", psprintf("ANY %d (*)", quorum), PGC_SIGHUP,
 						PGC_S_OVERRIDE);
@@ -245,10 +286,15 @@ static void become_superuser(Port *port)
 /* The database's owner need not be a superuser, and its settings must not keep a node from rejoining. */
 static void override_settings(void)
 {
-	static const WorkerSetting settings[] = {{"role", "none"},           {"search_path", "pg_catalog"},
-											 {"event_triggers", "off"},  {"idle_session_timeout", "0"},
-											 {"statement_timeout", "0"}, {"transaction_timeout", "0"},
-											 {"lock_timeout", "0"},      {"local_preload_libraries", ""}};
+	static const WorkerSetting settings[] = {{"role", "none"},
+											 {"search_path", "pg_catalog"},
+											 {"event_triggers", "off"},
+											 {"idle_session_timeout", "0"},
+											 {"statement_timeout", "0"},
+											 {"transaction_timeout", "0"},
+											 {"lock_timeout", "0"},
+											 {"local_preload_libraries", ""},
+											 {"paxoskv.standby_reads", "off"}};
 
 	worker_apply_settings(settings, lengthof(settings));
 }

@@ -27,9 +27,9 @@
 #include "physical/database_copies.h"
 #include "physical/disk_space.h"
 #include "physical/postmaster.h"
+#include "physical/readers.h"
 #include "physical/runaways.h"
 #include "physical/statements.h"
-#include "libs/command/version.h"
 #include "serving/session/builtins.h"
 #include "serving/session/effects.h"
 #include "serving/session/session.h"
@@ -112,6 +112,8 @@ static void pass_gate(const PlannedStmt *plan)
 		term_check_session();
 	else
 		await_term(plan);
+	if (paxoskv_standby_reads != STANDBY_READS_OFF)
+		readers_check_statement();
 }
 
 void physical_check_may_read(void)
@@ -125,6 +127,8 @@ void physical_end_statement(bool may_have_written)
 	if (!postmaster_is_alive())
 		ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
 						errmsg("terminating connection due to unexpected postmaster exit")));
+	if (paxoskv_standby_reads != STANDBY_READS_OFF)
+		readers_follow_setting();
 }
 
 /* A transfer waits for the transactions that are registered.  On a standby, PostgreSQL refuses the statement itself. */
@@ -142,17 +146,6 @@ static void begin_write(void)
 
 /* ---------------------------------------------------------------- statements */
 
-/* X7: a cluster that has formed with this release may not have raised its version yet.  This can be deleted in 0.8.0. */
-static bool is_being_upgraded(void)
-{
-	const struct paxos_config *config = &physical_read_control()->config;
-
-	for (uint32 i = 0; i < config->n_members; i++)
-		if (version_in_features(config->members[i].features) < 7)
-			return shmem_cluster_version() < 7;
-	return false;
-}
-
 /*
  * The client has chosen a server, and would take the primary's files or configuration for that server's.  An application that means the
  * primary can say so only once all nodes know the setting.  A backup with the wrong label is never meant.
@@ -163,7 +156,7 @@ static void check_server_access(const char *what, const char *suffix)
 	bool is_backup = strncmp(what, "pg_backup_", strlen("pg_backup_")) == 0;
 
 	if (node_id == 0 || node_id == (uint32) paxoskv_node_id ||
-		(!is_backup && (paxoskv_relay_server_access || is_being_upgraded())))
+		(!is_backup && (paxoskv_relay_server_access || physical_is_being_upgraded())))
 		return;
 	ereport(
 		ERROR,
@@ -241,6 +234,7 @@ void physical_run_utility(Utility *utility, RunStatement next, void *argument)
 	Node *statement = utility->statement->utilityStmt;
 	const CopyStmt *copy = IsA(statement, CopyStmt) ? (const CopyStmt *) statement : NULL;
 
+	readers_note_utility(utility);
 	if (IsA(statement, AlterSystemStmt))
 		check_server_access("ALTER SYSTEM", "");
 	if (copy != NULL && copy->filename != NULL)

@@ -39,6 +39,7 @@
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/injection.h"
+#include "store/shared/restart.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
@@ -396,10 +397,9 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 			restart(SIGQUIT, "because it was promoted without an election");
 		case ACTION_HAND_OVER:
 			ereport(LOG, (errmsg("paxoskv is restarting the server as a standby")));
-			postmaster_restart_cleanly(
-				steward_is_dispensable(control, worker->facts.live, worker->facts.node_id)
-					? HAND_OVER_S
-					: worker->facts.timeout_ms / 1000 + 1);
+			restart_request(SIGINT, steward_is_dispensable(control, worker->facts.live, worker->facts.node_id)
+										? HAND_OVER_S
+										: worker->facts.timeout_ms / 1000 + 1);
 			break;
 		default:
 			/* A server that is being stopped anyway gets its chance to do that cleanly. */

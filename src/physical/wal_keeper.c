@@ -22,6 +22,7 @@
 #include "physical/data_files.h"
 #include "physical/decoding.h"
 #include "physical/disk_space.h"
+#include "physical/freshness.h"
 #include "physical/member_guard.h"
 #include "physical/node_file.h"
 #include "physical/postmaster.h"
@@ -188,6 +189,8 @@ static long take_turn(void *state, bool has_new_settings)
 	disk_watch();
 	if (!RecoveryInProgress())
 		runaways_watch();
+	else
+		freshness_measure();
 	pg_atomic_write_u32(&physical_board->is_stopping, server_is_stopping());
 	if (!RecoveryInProgress() || HotStandbyActive())
 		postmaster_note_running();

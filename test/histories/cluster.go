@@ -28,6 +28,7 @@ type cluster struct {
 	random  *rand.Rand
 	history *history
 	tally   tally
+	fresh   freshReads
 	journal *os.File
 	nodes   []*node
 	primary *node // as of the last time that the cluster was whole

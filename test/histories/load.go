@@ -1,5 +1,5 @@
 // The load on a cluster in physical mode. Each node has one client for lists, in the application's database, and one for keys.
-// The other clients are in churn.go. The load is light except just before a fault.
+// The other clients are in churn.go and fresh.go. The load is light except just before a fault.
 
 package main
 
@@ -34,6 +34,7 @@ var serverSchema = []string{
 
 func applicationSchema() []string {
 	statements := append([]string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable}, churnSchema...)
+	statements = append(statements, counterSchema...)
 	for table := range listTables {
 		statements = append(statements, fmt.Sprintf("CREATE TABLE replicated.lists_%d (name text PRIMARY KEY, items int[] NOT NULL) TABLESPACE %s",
 			table, []string{"pg_default", "space"}[table%2]))
@@ -51,6 +52,9 @@ func (c *cluster) startLoad() (stop func()) {
 			c.repeat(ctx, lists, func(ctx context.Context) error { return c.appendToLists(ctx, lists, n) })
 		})
 		all.Go(func() { c.repeat(ctx, registers, func(ctx context.Context) error { return c.useKey(ctx, registers) }) })
+		for which := range counters {
+			c.useCounter(ctx, &all, n, which)
+		}
 	}
 	c.startChurn(ctx, &all)
 	return func() {

@@ -176,6 +176,8 @@ func (r *physicalRun) judgeAll() {
 	r.report("foreign files survive", "", errors.Join(r.lostFiles...))
 	detail, err := r.tally.judge()
 	r.report("maintenance, long transactions and reads on standbys succeed", detail, err)
+	detail, err = r.fresh.judge()
+	r.report("fresh reads see every acknowledged commit", detail, err)
 	detail, err = r.judgeTransactions(len(r.effects))
 	r.report("transactions are strictly serializable", detail, err)
 	detail, err = r.judgeKeys(len(r.effects), r.output+"/keys.html")

@@ -47,6 +47,19 @@ enum exit_status run_join(struct session *session, const struct arguments *argum
 enum exit_status run_renew(struct session *session, const struct arguments *arguments);
 enum exit_status run_leave(struct session *session, const struct arguments *arguments);
 enum exit_status run_replicate(struct session *session, const struct arguments *arguments);
+enum exit_status run_settings(struct session *session, const struct arguments *arguments);
+enum exit_status run_settings_set(struct session *session, const struct arguments *arguments);
+enum exit_status run_settings_reset(struct session *session, const struct arguments *arguments);
+enum exit_status run_rules(struct session *session, const struct arguments *arguments);
+enum exit_status run_rules_add(struct session *session, const struct arguments *arguments);
+enum exit_status run_rules_remove(struct session *session, const struct arguments *arguments);
+enum exit_status run_rules_set(struct session *session, const struct arguments *arguments);
+enum exit_status run_config_history(struct session *session, const struct arguments *arguments);
+enum exit_status run_config_restore(struct session *session, const struct arguments *arguments);
+enum exit_status run_restart(struct session *session, const struct arguments *arguments);
+
+/* ready.c */
+enum exit_status run_ready(struct session *session, const struct arguments *arguments);
 
 /* keys.c */
 enum exit_status run_get(struct session *session, const struct arguments *arguments);

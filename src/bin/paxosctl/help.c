@@ -51,6 +51,7 @@ static void print_heading_before(const char *command)
 		const char *first_command;
 		const char *title;
 	} groups[] = {{"init", "Setup"},
+				  {"settings", "Configuration"},
 				  {"get", "Keys"},
 				  {"lock", "Locks and leases"},
 				  {"grant", "Privileges and quotas"},

@@ -58,6 +58,33 @@ struct login_result
 	char hint[224];
 };
 
+#define STATE_REASON_MAX 320
+#define STATE_NAMES_MAX 256
+
+/* Asks one run of a server to restart. */
+struct restart_order
+{
+	uint32_t node_id; /* 0 if there is no order */
+	int64_t started_at;
+	uint32_t lowers; /* with LOWER_SIGNAL_FILE */
+};
+
+/* The sender's progress with the shared configuration.  All zero from versions before 0.7.0. */
+struct configuration_report
+{
+	uint64_t slot;                  /* the last one that is known to have written a version or a proposal */
+	uint64_t version;               /* that its files have, and that it has loaded */
+	char problem[STATE_REASON_MAX]; /* why it does not apply the latest version */
+	uint64_t checked;               /* the revision of the last proposal that it has checked */
+	char refusal[STATE_REASON_MAX]; /* why it objects to that */
+	char overridden[STATE_NAMES_MAX];
+	char pending[STATE_NAMES_MAX]; /* the settings that await a restart */
+	uint32_t only_lowers;          /* all of those have to be lowered on the primary first */
+	int64_t started_at;            /* its postmaster's start time, as a PostgreSQL timestamp */
+	uint32_t port;                 /* for SQL */
+	struct restart_order order;
+};
+
 /* For paxos_health().  All zero from version 0.5.0. */
 struct state_details
 {
@@ -67,6 +94,7 @@ struct state_details
 
 	uint64_t uptime_s;
 	uint32_t pending_restarts; /* how many of the compared settings await a restart */
+	struct configuration_report configuration;
 
 	/* In physical mode. */
 	uint64_t wal_limit; /* how many bytes of WAL it would retain for other members */

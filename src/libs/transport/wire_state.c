@@ -82,6 +82,24 @@ static void put_logins(Paxoskv__State *to, struct login_parts *parts, const stru
 	}
 }
 
+static void put_configuration(Paxoskv__ConfigurationReport *to, const struct configuration_report *from)
+{
+	paxoskv__configuration_report__init(to);
+	to->slot = from->slot;
+	to->version = from->version;
+	to->problem = (char *) from->problem;
+	to->checked = from->checked;
+	to->refusal = (char *) from->refusal;
+	to->overridden = (char *) from->overridden;
+	to->pending = (char *) from->pending;
+	to->only_lowers = from->only_lowers != 0;
+	to->started_at = from->started_at;
+	to->port = from->port;
+	to->restart_id = from->order.node_id;
+	to->restart_started_at = from->order.started_at;
+	to->restart_lowers = from->order.lowers != 0;
+}
+
 bool wire_encode_state(const struct state_message *message, const struct paxos_id *cluster_id,
 					   struct wire_encoded *out)
 {
@@ -89,6 +107,7 @@ bool wire_encode_state(const struct state_message *message, const struct paxos_i
 	Paxoskv__StatePoint *list[STATE_POINTS_MAX];
 	Paxoskv__StateRecount recount = PAXOSKV__STATE_RECOUNT__INIT;
 	Paxoskv__State to = PAXOSKV__STATE__INIT;
+	Paxoskv__ConfigurationReport configuration;
 	struct login_parts logins;
 
 	to.from = message->from;
@@ -128,6 +147,8 @@ bool wire_encode_state(const struct state_message *message, const struct paxos_i
 	to.recoveries = message->recoveries;
 	put_vitals(&to, message);
 	put_logins(&to, &logins, &message->details);
+	put_configuration(&configuration, &message->details.configuration);
+	to.shared_configuration = message->details.configuration.port != 0 ? &configuration : NULL;
 	if (!wire_put_fixed(out, WIRE_STATE, 0, paxoskv__state__get_packed_size(&to)))
 		return false;
 	paxoskv__state__pack(&to, out->head + WIRE_FIXED_BYTES);
@@ -234,6 +255,25 @@ static void get_logins(struct state_details *details, const Paxoskv__State *from
 	}
 }
 
+static void get_configuration(struct configuration_report *to, const Paxoskv__ConfigurationReport *from)
+{
+	if (from == NULL || from->port == 0)
+		return;
+	to->slot = from->slot;
+	to->version = from->version;
+	get_text(to->problem, sizeof(to->problem), from->problem);
+	to->checked = from->checked;
+	get_text(to->refusal, sizeof(to->refusal), from->refusal);
+	get_text(to->overridden, sizeof(to->overridden), from->overridden);
+	get_text(to->pending, sizeof(to->pending), from->pending);
+	to->only_lowers = from->only_lowers != 0;
+	to->started_at = from->started_at;
+	to->port = from->port;
+	to->order.node_id = from->restart_id;
+	to->order.started_at = from->restart_started_at;
+	to->order.lowers = from->restart_lowers != 0;
+}
+
 enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct wire_decoded *d)
 {
 	struct state_message *m = &d->state;
@@ -256,6 +296,7 @@ enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct
 	m->recoveries = from->recoveries;
 	get_vitals(m, from);
 	get_logins(&m->details, from);
+	get_configuration(&m->details.configuration, from->shared_configuration);
 	return get_points(&m->points, from) && get_recount(m, from) && get_log(m, from) ? WIRE_OK
 																					: WIRE_MALFORMED;
 }

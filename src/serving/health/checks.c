@@ -288,8 +288,20 @@ static void check_configuration(Checker *checker)
 		report(
 			checker, DEGRADED,
 			psprintf("Node %u differs from node %u in %s.", node->id, model->id, names->data),
-			"Make the same change on all nodes, and reload their configuration. Neither the files nor ALTER "
-			"SYSTEM are replicated.");
+			"Make the change with \"paxosctl settings\" or \"paxosctl rules\", or else on all nodes. Neither "
+			"the files nor ALTER SYSTEM are replicated.");
+}
+
+static void check_shared_configuration(Checker *checker)
+{
+	const NodeEvidence *node = checker->node;
+
+	if (node->details.configuration.problem[0] != '\0')
+		report(checker, DEGRADED,
+			   psprintf("Node %u has not applied the shared configuration: %s.", node->id,
+						node->details.configuration.problem),
+			   "Remove the cause on that node, and reload its configuration. Or change the shared "
+			   "configuration.");
 }
 
 /* The comparison above goes by the files, because the values in effect also differ during a rolling restart. */
@@ -307,8 +319,7 @@ static void check_restart(Checker *checker)
 		report(checker, DEGRADED,
 			   psprintf("Node %u needs a restart, and until then runs with other settings than node %u.",
 						node->id, other->id),
-			   "Restart it. Column pending_restart of pg_settings on that node shows which settings will "
-			   "change.");
+			   "Run \"paxosctl restart\". paxoskv.stat_configuration shows which settings will change.");
 		return;
 	}
 }
@@ -486,6 +497,7 @@ static const struct
 	{"connections", check_room_for_sessions, EACH_LIVE_MEMBER, WITH_TERM},
 	{"copies", check_in_engine, ONCE, IN_PRIMARY_MODE},
 	{"configuration", check_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
+	{"configuration", check_shared_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_restart, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"certificate", check_certificates, EACH_LIVE_MEMBER, ALWAYS},
 };

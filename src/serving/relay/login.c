@@ -178,12 +178,29 @@ static void stay_on_this_node(bool is_application)
 		SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_DATABASE_USER);
 }
 
+/* U44: the session is read-only on the primary too, so that the application behaves alike on all nodes. */
+static void stay_for_reading(void)
+{
+	/* The login's snapshot could block the replay that this waits for. */
+	InvalidateCatalogSnapshot();
+	if (!replicator->is_within_lag_bound())
+		ereport(FATAL,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("the data of node %d may be too old", paxoskv_node_id),
+				 errdetail("It cannot confirm that it is within paxoskv.max_standby_lag of the primary."),
+				 errhint("Connect to another node.")));
+	SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_DATABASE_USER);
+	replicator->begin_reading();
+}
+
 static void route(void)
 {
 	/* The primary checks a relayed session's role itself. */
 	if (!paxoskv_physical && (!paxoskv_relay || !is_in_relay_roles(MyProcPort->user_name)))
 		gate_check_role();
-	if (!paxoskv_relay)
+	if (paxoskv_physical && paxoskv_standby_reads != STANDBY_READS_OFF)
+		stay_for_reading();
+	else if (!paxoskv_relay)
 		stay_on_this_node(is_in_relay_roles(MyProcPort->user_name));
 	else if (is_in_relay_roles(MyProcPort->user_name))
 	{

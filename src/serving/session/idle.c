@@ -26,26 +26,6 @@
 #define LINGER_MS 250
 #define LINGERS_MAX 3
 
-/* The server would ignore a Flush or the rest of a failed COPY too, but then wait for a request where no transfer can reach it. */
-static bool discards_message(void)
-{
-	StringInfoData message;
-	int type;
-
-	pq_startmsgread();
-	type = pq_peekbyte();
-	if (type != 'd' && type != 'c' && type != 'f' && type != 'H')
-	{
-		pq_endmsgread();
-		return false;
-	}
-	initStringInfo(&message);
-	if (pq_getbyte() == EOF || pq_getmessage(&message, PQ_LARGE_MESSAGE_LIMIT) != 0)
-		proc_exit(0);
-	pfree(message.data);
-	return true;
-}
-
 /* The server would put off a reload until the next request.  If the session moved first, it would keep the old values for good. */
 static void follow_reload(void)
 {
@@ -63,7 +43,7 @@ static void follow_reload(void)
 static bool wait_for_request(long timeout_ms)
 {
 	follow_reload();
-	return replies_wait_for_client(timeout_ms) && !discards_message();
+	return replies_wait_for_client(timeout_ms) && !replies_discard_input();
 }
 
 static bool is_draining(void)

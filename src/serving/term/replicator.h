@@ -80,6 +80,10 @@ typedef struct Replicator
 
 	/* Waits until this node has replayed all that the primary has committed so far.  Returns false if it cannot, in time. */
 	bool (*catch_up)(uint64 deadline);
+	/* U43: whether this node can serve reads within paxoskv.max_standby_lag. */
+	bool (*is_within_lag_bound)(void);
+	/* U44: paxoskv.standby_reads keeps this session here. */
+	void (*begin_reading)(void);
 	/* M42: makes a mark of this session durable. */
 	void (*mark)(uint64 mark);
 	/* Another node has proved its identity, and logs in for the engine's own purposes.  Raises FATAL, or sets the session's role. */

@@ -49,6 +49,7 @@ static const char *const ordinary_functions[] = {
 	"read_quorums", "read_lease_sessions", "read_shards", "read_ranges", "measure_range", "read_stat_log",
 	"read_stat_calls", "read_stat_refusals", "read_stat_syncs", "read_stat_transfers", "read_stat_node",
 	"read_stat_shard", "read_stat_physical", "read_stat_failover", "read_join_state",
+	"read_stat_configuration",
 	/* granted to PUBLIC, because they require paxoskv_backup or the REPLICATION attribute instead */
 	"paxos_backup", "paxos_archive_read", "paxos_archive_report", "paxos_archive_drop", "paxos_hold_shards",
 	"paxos_release_shards", "paxos_backup_report", NULL};

@@ -291,11 +291,12 @@ Datum paxoskv_may_read(PG_FUNCTION_ARGS)
 {
 	static bool answers[] = {false, true};
 	const bool *is_limited = fcinfo->flinfo->fn_extra;
+	TextArgument partition = sql_text_of_datum(PG_GETARG_DATUM(0));
+	TextArgument key = sql_text_of_datum(PG_GETARG_DATUM(1));
 
 	if (is_limited == NULL)
 		is_limited = fcinfo->flinfo->fn_extra = &answers[privileges_are_limited(PRIVILEGE_READ)];
-	PG_RETURN_BOOL(!*is_limited ||
-				   may_read(sql_text_of_datum(PG_GETARG_DATUM(0)), sql_text_of_datum(PG_GETARG_DATUM(1))));
+	PG_RETURN_BOOL((!*is_limited || may_read(partition, key)) && !privileges_hide_key(partition, key));
 }
 
 /*

@@ -346,10 +346,15 @@ Datum paxos_sync(PG_FUNCTION_ARGS)
 	check_new_snapshots("paxos_sync()");
 	if (level == READ_LOCAL)
 		await_early_commits();
-	revision = client_wait_for_read(level);
+	revision = client_wait_for_read(client_await_standby(level));
 	/* A standby has no apply worker to publish its revision. */
 	if (RecoveryInProgress())
-		PG_RETURN_INT64((int64) shard_applied_revision());
+	{
+		PushActiveSnapshot(GetLatestSnapshot());
+		revision = shard_applied_revision();
+		PopActiveSnapshot();
+		PG_RETURN_INT64((int64) revision);
+	}
 	/* With an offset, the revision is read before the slot that replay must reach. */
 	if (shards_use() != SHARDS_ABSENT)
 		revision = Max(revision, client_applied_revision());

@@ -305,6 +305,8 @@ static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_h
 {
 	if (operation_raises_version(operation))
 		shmem_raise_cluster_version(operation_raised_version(operation));
+	if (is_own_key_with_prefix(operation, CONFIGURATION_PREFIX) && operation->kind == OPERATION_PUT)
+		configuration_board_note(entry->slot, false);
 	if (operation_changes_policy(operation))
 	{
 		fold->policy_changed = true;

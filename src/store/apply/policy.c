@@ -67,6 +67,9 @@ void policy_load(ApplyState *state)
 	empty_cache();
 	foreach (cell, policy_partitions(VERSION_PREFIX, 0))
 		shmem_raise_cluster_version((uint32) atoi(lfirst(cell)));
+	/* This also runs after a start and after a snapshot, either of which may have brought a new version. */
+	if (policy_partitions(CONFIGURATION_PREFIX, 1) != NIL)
+		configuration_board_note(state->applied, false);
 	cache.is_in_use = policy_exists();
 	if (cache.is_in_use)
 	{

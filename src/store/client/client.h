@@ -99,6 +99,10 @@ extern uint64 client_wait_for_read(ReadLevel level);
  * physical mode, it makes only the control state current, and not the tables.
  */
 extern bool client_try_sync(uint64 deadline);
+/* Its first half: sets *slot to one that covers all acknowledged commands. */
+extern bool client_try_read_index(uint64 deadline, uint64 *slot);
+/* U42: on a standby in physical mode, waits for what the level must see, and returns READ_LOCAL.  Elsewhere it returns the level. */
+extern ReadLevel client_await_standby(ReadLevel level);
 /* Waits until this node has applied the slot, but gives up at the deadline, or as soon as apply cannot go on.  Returns false if the tables may lack it. */
 extern bool client_try_await_applied(uint64 slot, uint64 deadline);
 /* Waits briefly until the applied slot covers all that this node has committed as the primary (M45).  Never fails. */

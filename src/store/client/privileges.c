@@ -336,10 +336,46 @@ static struct operation operation_on(enum operation_kind kind, TextArgument part
 
 /* ---------------------------------------------------------------- reads */
 
+/* Like pg_hba.conf, the shared configuration can have passwords.  So it needs no restriction to be hidden. */
+bool privileges_hide_key(TextArgument partition, TextArgument key)
+{
+	struct operation get = operation_on(OPERATION_GET, partition, key);
+
+	return is_own_key_with_prefix(&get, CONFIGURATION_PREFIX) && !caller_is_superuser() &&
+		   !caller_has_role(ADMIN_ROLE) && !caller_has_role("pg_read_all_data");
+}
+
+static void check_not_hidden(TextArgument partition, TextArgument key)
+{
+	if (privileges_hide_key(partition, key))
+		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+						errmsg("permission denied for the keys of the shared configuration"),
+						errhint("Leave out the prefix \"%s\" of partition \"%s\".", CONFIGURATION_PREFIX,
+								MEMBERS_PARTITION)));
+}
+
+bool privileges_hide_configuration(void)
+{
+	return privileges_hide_key((TextArgument){MEMBERS_PARTITION, strlen(MEMBERS_PARTITION)},
+							   (TextArgument){CONFIGURATION_PREFIX, strlen(CONFIGURATION_PREFIX)}) &&
+		   policy_partitions(CONFIGURATION_PREFIX, 1) != NIL;
+}
+
+static bool has_configuration(const KeyRange *range)
+{
+	static const char first[] = CONFIGURATION_PREFIX;
+	static const char last[] = CONFIGURATION_PREFIX "~";
+
+	return is_members_partition(range->partition, range->partition_length) &&
+		   compare_bytes(range->start, range->start_length, last, strlen(last)) < 0 &&
+		   (range->end == NULL || compare_bytes(range->end, range->end_length, first, strlen(first)) > 0);
+}
+
 void privileges_check_read(TextArgument partition, TextArgument key)
 {
 	struct operation get;
 
+	check_not_hidden(partition, key);
 	if (!privileges_are_limited(PRIVILEGE_READ) || privileges_allow_key(PRIVILEGE_READ, partition, key))
 		return;
 	get = operation_on(OPERATION_GET, partition, key);
@@ -350,6 +386,9 @@ void privileges_check_range(const KeyRange *range)
 {
 	struct operation any_range;
 
+	if (has_configuration(range) && privileges_hide_configuration())
+		check_not_hidden((TextArgument){range->partition, range->partition_length},
+						 (TextArgument){CONFIGURATION_PREFIX, strlen(CONFIGURATION_PREFIX)});
 	if (!privileges_are_limited(PRIVILEGE_READ) || privileges_allow_range(PRIVILEGE_READ, range))
 		return;
 	any_range =
@@ -426,6 +465,9 @@ uint64 privileges_check_command(const struct operation *operations, uint32 n_ope
 	struct operation denied;
 	KeyPrivilege missing;
 
+	for (const struct operation *next = operations; next < operations + n_operations; next++)
+		check_not_hidden((TextArgument){next->partition, next->partition_length},
+						 (TextArgument){next->key, next->key_length});
 	if (!find_denied(operations, n_operations, &denied, &missing))
 		return stamp;
 	(void) client_wait_for_read(READ_LINEARIZABLE);

@@ -33,5 +33,9 @@ extern uint64 privileges_check_command(const struct operation *operations, uint3
 									   bool has_request_id);
 /* Likewise for a lock. */
 extern void privileges_check_lock(TextArgument name);
+/* Whether the key is one of the shared configuration, and the current user may not see those. */
+extern bool privileges_hide_key(TextArgument partition, TextArgument key);
+/* Whether there is such a key. */
+extern bool privileges_hide_configuration(void);
 
 #endif /* PAXOSKV_CLIENT_PRIVILEGES_H */

@@ -12,6 +12,7 @@
 #include "store/client/client.h"
 #include "store/client/request.h"
 #include "pg_compat.h"
+#include "store/engine/controller.h"
 #include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
 
@@ -223,6 +224,16 @@ uint64 client_wait_for_read(ReadLevel level)
 	return wait_counted(kind_of(level), &(Wanted){.level = level, .bucket = ANY_KEY}, 0, false);
 }
 
+ReadLevel client_await_standby(ReadLevel level)
+{
+	if (level == READ_LOCAL || !paxoskv_physical || !RecoveryInProgress())
+		return level;
+	client_require_preloaded();
+	client_require_database();
+	controller->await_keys();
+	return READ_LOCAL;
+}
+
 /* Apply writes some of the extension's own keys without a command that names them. */
 static bool is_users_partition(const char *partition, uint32 length)
 {
@@ -240,8 +251,9 @@ void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument k
 {
 	char end[COMMAND_KEY_BYTES_MAX + 1];
 	struct key_range keys = {partition.data, partition.length, key.data, key.length, end, key.length + 1};
-	Wanted wanted = {
-		.level = level, .bucket = ANY_KEY, .run = may_share_index(level, call_site) ? query_run : NULL};
+	Wanted wanted = {.level = client_await_standby(level),
+					 .bucket = ANY_KEY,
+					 .run = may_share_index(level, call_site) ? query_run : NULL};
 
 	if (is_users_partition(partition.data, partition.length) && key.length < sizeof(end))
 	{
@@ -256,7 +268,7 @@ void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument k
 
 void client_wait_for_range(ReadLevel level, const struct key_range *keys)
 {
-	Wanted wanted = {.level = level,
+	Wanted wanted = {.level = client_await_standby(level),
 					 .bucket = ANY_KEY,
 					 .keys = is_users_partition(keys->partition, keys->partition_length) ? keys : NULL};
 
@@ -271,14 +283,14 @@ bool client_may_lag(void)
 								   index > pg_atomic_read_u64(&paxos_shared->applied_slot));
 }
 
-bool client_try_sync(uint64 deadline)
+bool client_try_read_index(uint64 deadline, uint64 *slot)
 {
+	uint32 admission = pg_atomic_read_u32(&paxos_shared->admission);
 	Request *request;
-	uint64 slot;
 	bool is_answered;
 	Full full;
 
-	if (pg_atomic_read_u32(&paxos_shared->admission) != ADMIT ||
+	if ((admission != ADMIT && admission != ADMIT_APPLY_BEHIND && admission != ADMIT_DISK_FULL) ||
 		(request = shmem_request_allocate(0, &full)) == NULL)
 		return false;
 	HOLD_INTERRUPTS();
@@ -286,9 +298,18 @@ bool client_try_sync(uint64 deadline)
 	request->leader_only = request->has_request_id = false;
 	request_run_while(request, request_is_in_time, &deadline);
 	is_answered = shmem_request_state(request) == REQUEST_DONE && request->outcome == OUTCOME_OK;
-	slot = request->slot;
+	*slot = request->slot;
 	request_release(0, PointerGetDatum(request));
 	RESUME_INTERRUPTS();
+	return is_answered;
+}
+
+bool client_try_sync(uint64 deadline)
+{
+	uint64 slot;
+	bool is_answered =
+		pg_atomic_read_u32(&paxos_shared->admission) == ADMIT && client_try_read_index(deadline, &slot);
+
 	/* U24: a standby applies nothing, and its consensus worker folds each slot as soon as that is chosen. */
 	if (RecoveryInProgress())
 		return is_answered;

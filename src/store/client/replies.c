@@ -9,6 +9,7 @@
 
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "storage/ipc.h"
 #include "storage/sinval.h"
 
 #include "pg_compat.h"
@@ -249,6 +250,25 @@ bool replies_wait_for_client(long timeout_ms)
 		return true;
 	ResetLatch(MyLatch);
 	return false;
+}
+
+bool replies_discard_input(void)
+{
+	StringInfoData message;
+	int type;
+
+	pq_startmsgread();
+	type = pq_peekbyte();
+	if (type != 'd' && type != 'c' && type != 'f' && type != 'H')
+	{
+		pq_endmsgread();
+		return false;
+	}
+	initStringInfo(&message);
+	if (pq_getbyte() == EOF || pq_getmessage(&message, PQ_LARGE_MESSAGE_LIMIT) != 0)
+		proc_exit(0);
+	pfree(message.data);
+	return true;
 }
 
 bool replies_await_hangup(int timeout_ms)

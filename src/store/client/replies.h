@@ -49,6 +49,11 @@ extern bool replies_discard(void);
  * passed; true if it is time to return to the server, usually because the client has sent something.
  */
 extern bool replies_wait_for_client(long timeout_ms);
+/*
+ * After that: discards the next message and returns true if it is a Flush or the rest of a failed COPY.  The server would ignore it too, but
+ * then wait for a request without returning to the caller.
+ */
+extern bool replies_discard_input(void);
 
 /*
  * For a process that is exiting: ends the output, and returns whether the peer has closed its end of the TCP connection in time.  If the

@@ -580,6 +580,7 @@ void state_heard(ConsensusWorker *consensus, const struct state_message *message
 		board->nodes[i].vitals_answered = message->vitals_answered;
 	LWLockRelease(paxos_shared->status_lock);
 	ConditionVariableBroadcast(&board->heard_cv);
+	shared_configuration_heard(&message->details.configuration);
 	compare_logs_answered(consensus, message);
 	consensus->exchange->askers[i].log_asked = message->log_asked;
 	if (message->log_asked == 0 && message->vitals_asked == consensus->exchange->askers[i].vitals_asked)
@@ -643,6 +644,7 @@ void state_step(ConsensusWorker *consensus)
 	pg_memory_barrier();
 	consensus->exchange->seen_changes = changes;
 	publish_members(consensus);
+	shared_configuration_step(consensus);
 	notice_recovery(consensus);
 	finish_recount(consensus);
 	start_recount(consensus);

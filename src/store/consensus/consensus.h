@@ -561,6 +561,16 @@ extern struct state_details own_details(const ConsensusWorker *consensus);
 extern void own_configuration_read(void);
 extern const char *own_configuration(void);
 extern struct state_details own_configuration_details(void);
+/* Appends to a list in a struct configuration_report. */
+extern void own_configuration_add_name(char names[STATE_NAMES_MAX], const char *name);
+
+/* ---------------------------------------------------------------- shared_configuration.c */
+
+/* Completes what own_configuration_details() has returned. */
+extern void shared_configuration_describe(const ConsensusWorker *consensus,
+										  struct configuration_report *report);
+extern void shared_configuration_heard(const struct configuration_report *report);
+extern void shared_configuration_step(const ConsensusWorker *consensus);
 
 /* ---- blocking_flush.c */
 

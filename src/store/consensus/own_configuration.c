@@ -7,6 +7,7 @@
 
 #include <sys/stat.h>
 
+#include "common/string.h"
 #include "libpq/hba.h"
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
@@ -16,6 +17,8 @@
 #include "utils/timestamp.h"
 #include "utils/varlena.h"
 
+#include "base/physical_files.h"
+#include "base/shared_files.h"
 #include "base/state_hash.h"
 #include "pg_compat.h"
 #include "store/consensus/consensus.h"
@@ -163,6 +166,67 @@ static const char *configured_value(struct config_generic *setting, const Config
 	return value;
 }
 
+void own_configuration_add_name(char names[STATE_NAMES_MAX], const char *name)
+{
+	if (names[0] != '\0')
+		strlcat(names, ", ", STATE_NAMES_MAX);
+	strlcat(names, name, STATE_NAMES_MAX);
+}
+
+/* Returns the last line that sets it, or NULL. */
+static const ConfigVariable *find_line(const ConfigVariable *lines, const char *name, bool only_shared)
+{
+	const ConfigVariable *found = NULL;
+
+	for (; lines != NULL; lines = lines->next)
+		if (lines->name != NULL && pg_strcasecmp(lines->name, name) == 0 &&
+			(!only_shared || pg_str_endswith(lines->filename, "/" SHARED_SETTINGS_FILE)))
+			found = lines;
+	return found;
+}
+
+/* Physical mode raises these to the primary's values, so PostgreSQL's flag does not tell whether a restart would change them. */
+static bool follows_primary(const struct config_generic *setting)
+{
+	return paxoskv_physical && setting->source != PGC_S_ARGV &&
+		   is_one_of(setting->name, " max_connections max_worker_processes max_wal_senders "
+									"max_prepared_transactions max_locks_per_transaction ");
+}
+
+/* Returns 1 if a restart would change the setting, -1 if the primary has to lower it first, and otherwise 0. */
+static int compare_with_running(struct config_generic *setting, const ConfigVariable *lines)
+{
+	bool is_raised = setting->source == PGC_S_OVERRIDE && strcmp(setting->name, "max_replication_slots") == 0;
+	int running;
+	int wanted;
+
+	/* The flag stays set if a line is added and then removed again. */
+	if (!follows_primary(setting) && !is_raised)
+		return (setting->status & GUC_PENDING_RESTART) != 0 && setting->source <= PGC_S_FILE &&
+			   (setting->source == PGC_S_FILE || find_line(lines, setting->name, false) != NULL);
+	running = *((struct config_int *) setting)->variable;
+	if (!parse_int(configured_value(setting, lines), &wanted, 0, NULL))
+		return 0;
+	if (strcmp(setting->name, "max_wal_senders") == 0)
+		wanted = Max(wanted, SENDERS_AND_SLOTS_MIN);
+	return (wanted > running) - (wanted < running && !is_raised);
+}
+
+static void note_changes(struct config_generic *setting, const ConfigVariable *lines)
+{
+	struct configuration_report *report = &details.configuration;
+	const ConfigVariable *shared = find_line(lines, setting->name, true);
+	int change = setting->context == PGC_POSTMASTER ? compare_with_running(setting, lines) : 0;
+
+	if (shared != NULL && (shared != find_line(lines, setting->name, false) ||
+						   (setting->source > PGC_S_FILE && !follows_primary(setting))))
+		own_configuration_add_name(report->overridden, setting->name);
+	if (change == 0)
+		return;
+	report->only_lowers = change < 0 && (report->only_lowers || report->pending[0] == '\0');
+	own_configuration_add_name(report->pending, setting->name);
+}
+
 /* Spaces and quotes in a list do not matter, and neither does the order of libraries. */
 static uint64 hash_value(const struct config_generic *setting, const char *value)
 {
@@ -199,6 +263,7 @@ static void add_settings(StringInfo text)
 		bool is_custom = (setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0;
 		uint64 hash;
 
+		note_changes(setting, lines);
 		/* CloudNativePG gives each server a hash of its own configuration. */
 		if (is_custom ? is_default || strncmp(setting->name, "cnpg.", strlen("cnpg.")) == 0
 					  : !is_compared(setting))
@@ -227,6 +292,8 @@ void own_configuration_read(void)
 
 	started_at = stat("postmaster.opts", &options) == 0 ? options.st_mtime : time(NULL);
 	details.pending_restarts = 0;
+	details.configuration = (struct configuration_report){0};
+	configuration_board_note(0, true);
 	/* U34: the postmaster loads pg_hba.conf after it has signaled this worker, but before it accepts the next connection. */
 	details.reload_mark = Max(details.reload_mark + 1, (uint64) GetCurrentTimestamp());
 	pg_atomic_fetch_add_u64(&paxos_shared->state.changes, 1);

@@ -115,6 +115,7 @@ struct state_details own_details(const ConsensusWorker *consensus)
 	if (consensus->transport != NULL)
 		(void) transport_connection_security(consensus->transport, (uint32) paxoskv_node_id, &security);
 	details.certificate_ends_at = security.certificate_ends_at;
+	shared_configuration_describe(consensus, &details.configuration);
 	if (paxoskv_physical)
 	{
 		char *error = primary_read_replay_error();

@@ -55,7 +55,8 @@ void protect_check_role_name(const char *role, const char *action)
 bool protect_hides_statistics(Oid table, AttrNumber column)
 {
 	return (column == KV_VALUE || column == KV_HASH) && OidIsValid(table) &&
-		   table == store_find_relation("kv") && privileges_are_limited(PRIVILEGE_READ);
+		   table == store_find_relation("kv") &&
+		   (privileges_are_limited(PRIVILEGE_READ) || privileges_hide_configuration());
 }
 
 /* ---------------------------------------------------------------- pg_dump and pg_restore */

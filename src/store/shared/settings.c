@@ -58,6 +58,8 @@ bool paxoskv_replicate_definitions = false;
 int paxoskv_new_objects = NEW_OBJECTS_REPLICATED;
 char *paxoskv_transaction_id = "";
 bool paxoskv_relay = true;
+int paxoskv_standby_reads = STANDBY_READS_OFF;
+int paxoskv_max_standby_lag = 10000;
 bool paxoskv_relay_server_access = false;
 bool paxoskv_read_only = false;
 char *paxoskv_relay_roles = "";
@@ -102,6 +104,13 @@ static const struct config_enum_entry in_transaction_options[] = {
 	{"allow", IN_TRANSACTION_ALLOW, false},
 	{"error", IN_TRANSACTION_ERROR, false},
 	{"join", IN_TRANSACTION_JOIN, false},
+	{NULL, 0, false},
+};
+
+static const struct config_enum_entry standby_reads_options[] = {
+	{"off", STANDBY_READS_OFF, false},
+	{"bounded", STANDBY_READS_BOUNDED, false},
+	{"fresh", STANDBY_READS_FRESH, false},
 	{NULL, 0, false},
 };
 
@@ -430,6 +439,22 @@ static void define_primary_mode_settings(void)
 					 &paxoskv_transaction_id, "", GUC_NOT_IN_SAMPLE, check_transaction_id);
 }
 
+/* In a configuration file, the first one would make all sessions read-only. */
+static bool check_standby_reads(int *value, void **extra, GucSource source)
+{
+	GUC_check_errhint("Set it for a role, with ALTER ROLE.");
+	return *value == STANDBY_READS_OFF || source > PGC_S_ARGV;
+}
+
+static void define_standby_settings(void)
+{
+	define_enum(PGC_USERSET, "paxoskv.standby_reads",
+				"Keeps a new session on its node for reading, and sets how stale its reads may be.", NULL,
+				&paxoskv_standby_reads, STANDBY_READS_OFF, standby_reads_options, check_standby_reads);
+	define_int("paxoskv.max_standby_lag", "Sets the lag beyond which a standby refuses sessions for reading.",
+			   &paxoskv_max_standby_lag, 10000, 100, INT_MAX, PGC_USERSET, GUC_UNIT_MS);
+}
+
 /*
  * What stands under our prefix and is no setting: a typing error, or of another version.  PostgreSQL removes it next, with
  * a warning.  All that the server was started with is there by now, whether from a file or the command line.
@@ -458,6 +483,7 @@ void paxoskv_settings_define(void)
 	define_tls_settings();
 	define_size_and_time_settings();
 	define_primary_mode_settings();
+	define_standby_settings();
 	define_enum(PGC_USERSET, "paxoskv.read_consistency", "Sets the default consistency level of reads.", NULL,
 				&paxoskv_read_consistency, READ_LINEARIZABLE, read_consistency_options, NULL);
 	define_enum(PGC_USERSET, "paxoskv.in_transaction",

@@ -59,6 +59,15 @@ extern bool paxoskv_replicate_definitions;
 extern int paxoskv_new_objects; /* a NewObjects */
 extern char *paxoskv_transaction_id;
 extern bool paxoskv_relay;
+/* Each level promises more than the one before. */
+typedef enum StandbyReads
+{
+	STANDBY_READS_OFF,
+	STANDBY_READS_BOUNDED,
+	STANDBY_READS_FRESH
+} StandbyReads;
+extern int paxoskv_standby_reads;
+extern int paxoskv_max_standby_lag;
 extern bool paxoskv_relay_server_access;
 extern bool paxoskv_read_only;
 

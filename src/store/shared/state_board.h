@@ -19,6 +19,7 @@
 
 #include "paxos/paxos.h"
 #include "libs/command/state_compare.h"
+#include "store/shared/configuration_board.h"
 #include "store/shared/vitals.h"
 #include "libs/transport/state_message.h"
 
@@ -127,6 +128,7 @@ typedef struct StateBoard
 
 	uint64 log_end; /* as of this node's own answer on its vitals; NodeStatus can be a second older */
 	VitalsBoard vitals;
+	ConfigurationBoard configuration;
 } StateBoard;
 
 /*

@@ -96,6 +96,8 @@ static const WorkerType worker_types[] = {
 					 .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
 	[LOGIN_PROBER] = {"paxoskv login prober", "paxoskv_login_prober_main", IF_PHYSICAL,
 					  .connects_itself = true, .wait_event = "PaxoskvRelay"},
+	[CONFIGURATION_WORKER] = {"paxoskv configurator", "paxoskv_configuration_main", FOR_ONE_JOB,
+							  .election_timeouts = 5},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
@@ -105,13 +107,18 @@ const char *worker_name(WorkerId id)
 	return worker_types[id].name;
 }
 
-/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer, the probers and the range deleter need not run beside a restore, and physical mode needs fewer. */
+/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer, the probers, the range deleter and the configurator need not run beside a restore, and physical mode needs fewer. */
+int workers_slots_needed(void)
+{
+	return (int) lengthof(worker_types) - 9;
+}
+
 int errhint_worker_slots(void)
 {
 	return errhint(
 		"Increase max_worker_processes and restart the server. paxoskv needs up to %d worker slots, "
 		"in addition to those of parallel queries and other extensions.",
-		(int) lengthof(worker_types) - 8);
+		workers_slots_needed());
 }
 
 /* ---------------------------------------------------------------- launching */
@@ -133,8 +140,8 @@ static BackgroundWorker describe(WorkerId id, uint32 argument)
 		worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
 		worker.bgw_start_time = BgWorkerStart_PostmasterStart;
 	}
-	/* A former primary has to keep its fault in mind as a standby. */
-	if (paxoskv_physical && id == STORAGE_PROBER)
+	/* A former primary has to keep its fault in mind as a standby, and every standby has the shared configuration. */
+	if (paxoskv_physical && (id == STORAGE_PROBER || id == CONFIGURATION_WORKER))
 		worker.bgw_start_time = BgWorkerStart_ConsistentState;
 	strlcpy(worker.bgw_name, type->name, BGW_MAXLEN);
 	strlcpy(worker.bgw_type, type->name, BGW_MAXLEN);

@@ -36,6 +36,7 @@ typedef enum WorkerId
 	WAL_KEEPER,
 	ROLE_KEEPER,
 	LOGIN_PROBER,
+	CONFIGURATION_WORKER,
 	WORKER_IDS
 } WorkerId;
 
@@ -60,6 +61,7 @@ extern PGDLLEXPORT void paxoskv_steward_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_wal_keeper_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_role_keeper_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_login_prober_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_configuration_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 
 /* As pg_stat_activity.backend_type shows it. */
@@ -73,7 +75,9 @@ extern void workers_remind_postmaster(void);
 extern bool worker_launch(WorkerId id);
 /* The same with an argument for its entry point.  Returns a palloc'd handle, or NULL. */
 extern BackgroundWorkerHandle *worker_launch_job(WorkerId id, uint32 argument);
-/* For ereport() if no worker slot is free: a hint that says how many a node needs. */
+/* Returns how many worker slots a node needs at most. */
+extern int workers_slots_needed(void);
+/* For ereport() if no worker slot is free: a hint that gives that number. */
 extern int errhint_worker_slots(void);
 
 /*

@@ -94,7 +94,8 @@ sub amount { my ($text) = @_; return $text =~ /^(\d+) ?([a-zA-Z]+)$/ && $unit{$2
 
 my %setting = map { split /\|/, $_, 2 }
   split /\n/, $cluster->query(1, "SELECT name, boot_val || coalesce(unit, '') FROM pg_settings WHERE name LIKE 'paxoskv.%'");
-# pg_settings hides this one, because it can contain a password.
+# pg_settings hides these, because one can contain a password, and the other is computed when it is shown.
+$setting{'paxoskv.readiness'} = '';
 $setting{'paxoskv.shard_conninfo'} = $cluster->query(1, 'SHOW paxoskv.shard_conninfo');
 my %described;
 while ($document{'docs/reference/settings.md'} =~ /^\| (`paxoskv\..*?) \| (.*?) ?\|/mg)

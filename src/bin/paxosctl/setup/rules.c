@@ -13,7 +13,7 @@
 /* ---------------------------------------------------------------- adding rules */
 
 /* Returns the next line with its continuations and without its comment, or NULL at the end. */
-static const char *next_rule(const char **text)
+const char *rules_next(const char **text)
 {
 	const char *line = next_item(text, '\n');
 	bool is_quoted = false;
@@ -55,7 +55,7 @@ static size_t end_of_rules(const char *text)
 	const char *rest = text;
 	const char *end = text;
 
-	for (const char *line; (line = next_rule(&rest)) != NULL;)
+	for (const char *line; (line = rules_next(&rest)) != NULL;)
 		if (line[0] != '\0' && !may_follow_ours(line))
 			end = rest;
 	return (size_t) (end - text);
@@ -67,7 +67,7 @@ static void plan_rule(struct setup *setup, const char *rule, size_t (*find_offse
 	const char *path = sql_setting(&setup->local, "hba_file");
 	const char *text = plan_text(setup, path);
 
-	for (const char *line; (line = next_rule(&text)) != NULL;)
+	for (const char *line; (line = rules_next(&text)) != NULL;)
 		if (strcmp(line, rule) == 0)
 			return;
 	plan_line(setup, path, rule, find_offset);
@@ -138,7 +138,7 @@ static const char *read_rules(struct connection *server)
 		if (i == 0 || strcmp(PQgetvalue(rows, i, 0), PQgetvalue(rows, i - 1, 0)) != 0)
 			text = sql_read_file(server, PQgetvalue(rows, i, 0));
 		line = skip_to_line(text, PQgetvalue(rows, i, 1));
-		rules = keep_format("%s%s\n", rules, next_rule(&line));
+		rules = keep_format("%s%s\n", rules, rules_next(&line));
 	}
 	return rules;
 }
@@ -152,7 +152,7 @@ static void disable_rules(struct setup *setup, const PGresult *rows)
 		const char *start = skip_to_line(plan_text(setup, path), PQgetvalue(rows, i, 1));
 		const char *line = start;
 
-		plan_show_line(setup, path, '-', next_rule(&line));
+		plan_show_line(setup, path, '-', rules_next(&line));
 		plan_splice(setup, path, start, start, "#");
 	}
 }

@@ -6,6 +6,7 @@
  *
  *	 init.c, join.c, application.c	the commands,
  *	 renew.c, leave.c				likewise
+ *	 restart.c, shared.c			the commands for all nodes at once: restarts, and the shared configuration
  *	 standby.c						joining in physical mode
  *	 configuration.c				all that makes a server a node
  *	 settings.c, rules.c			its settings, and its lines of pg_hba.conf
@@ -310,6 +311,8 @@ void settings_plan_leaving(struct setup *setup, bool is_physical);
 void settings_plan_closed(struct setup *setup, bool is_closed);
 
 /* rules.c */
+/* Returns the next line with its continuations and without its comment, or NULL at the end. */
+const char *rules_next(const char **text);
 void rules_plan(struct setup *setup, const struct node_spec *node);
 /* Plans only the lines for --clients. */
 void rules_plan_clients(struct setup *setup, const struct node_spec *node);

@@ -1,0 +1,213 @@
+/*
+ * restart.c - "paxosctl restart" restarts the nodes one at a time, and the primary or the leader last.
+ *
+ * Each server restarts itself on an order that any node can pass on, so the command needs a connection to only one of them.  It keeps no
+ * state: after an interruption, the nodes still report what is pending.
+ */
+#include <string.h>
+
+#include "command.h"
+#include "say.h"
+#include "shared.h"
+
+/* A node may have a long shutdown checkpoint, or much WAL to replay. */
+#define RETURN_MS 600000
+#define OTHERS_MS 30000
+
+/* A node is ready if it would count in an election and in a commit.  The primary or leader comes last. */
+static const char nodes[] =
+	"WITH nodes AS MATERIALIZED (SELECT n.node_id, n.voter, c.started_at, c.problem, pending_restart IS NOT "
+	"NULL AS is_pending,"
+	" only_lowers, coalesce(p.state = 'primary', n.node_id = s.primary_id, n.leader) AS is_last, "
+	"is_successor,"
+	" started_at IS NOT NULL AND trouble IS NULL AND coalesce(p.state IN ('primary', 'streaming'),"
+	" n.connected AND n.lag_slots <= 1000) AS is_ready, n.self FROM paxoskv.nodes AS n"
+	" JOIN paxoskv.stat_configuration AS c USING (node_id) LEFT JOIN paxoskv.stat_physical AS p USING "
+	"(node_id),"
+	" @paxos_status() AS s WHERE n.state <> 'leaving') ";
+
+/* The node that answers may be restarting itself, so this keeps trying.  Returns the first row's value once there is one. */
+static const PGresult *await_row(struct setup *setup, const char *text, const char *first, const char *second,
+								 int64_t until)
+{
+	for (;; setup_pause())
+	{
+		const PGresult *row = sql_try(&setup->local, keep_format("%s%s", nodes, text), first, second);
+
+		if (PQntuples(row) > 0)
+			return row;
+		if (now_ms() >= until)
+			return NULL;
+	}
+}
+
+static const char *ask_nodes(struct setup *setup, const char *text, const char *value)
+{
+	const PGresult *row = await_row(setup, text, value, NULL, now_ms() + OTHERS_MS);
+
+	/* Another attempt reports the error, if that is the cause. */
+	if (row == NULL && PQntuples(row = sql_rows(&setup->local, keep_format("%s%s", nodes, text), value)) == 0)
+		setup_fail("could not read the state of the nodes\nHINT:  See \"paxosctl health\".");
+	return first_value(row);
+}
+
+/* With one or two voters, any restart interrupts the service. */
+static void await_others(struct setup *setup, const char *id)
+{
+	static const char text[] =
+		"SELECT FROM nodes HAVING count(*) FILTER (WHERE voter AND is_ready AND node_id <> $1::int) >= least("
+		"(SELECT election_quorum FROM paxoskv.quorums), count(*) FILTER (WHERE voter AND node_id <> "
+		"$1::int))";
+
+	if (await_row(setup, text, id, NULL, now_ms() + OTHERS_MS) == NULL)
+		setup_fail("cannot restart node %s, because too few other voters are ready to serve without it\n"
+				   "HINT:  Repair them first; see \"paxosctl health\".",
+				   id);
+}
+
+static const char *start_time(struct setup *setup, const char *id)
+{
+	return ask_nodes(setup, "SELECT started_at FROM nodes WHERE node_id = $1::int AND started_at IS NOT NULL",
+					 id);
+}
+
+static void await_return(struct setup *setup, const char *id, const char *started_at)
+{
+	if (await_row(setup,
+				  "SELECT FROM nodes WHERE node_id = $1::int AND started_at <> $2::timestamptz AND is_ready",
+				  id, started_at, now_ms() + RETURN_MS) == NULL)
+		setup_fail(
+			"node %s has not come back\nHINT:  See its server log. The remaining nodes were not restarted.",
+			id);
+}
+
+/* If the node no longer has that start time, another run of this command has restarted it, and this one only waits. */
+static void restart_node(struct setup *setup, const char *id, const char *started_at, bool lowers)
+{
+	static const char has_gone[] =
+		"SELECT FROM nodes WHERE node_id = $1::int AND started_at IS DISTINCT FROM $2::timestamptz";
+	int64_t until;
+
+	await_others(setup, id);
+	remark(lowers ? "restarting node %s with the lower settings; it accepts no connections until this "
+					"command has promoted it"
+				  : "restarting node %s",
+		   id);
+	setup_note_change();
+	for (until = now_ms() + RETURN_MS; now_ms() < until;)
+	{
+		(void) sql_try(&setup->local, "SELECT paxoskv.restart_node($1::int, $2::timestamptz, $3::boolean)",
+					   id, started_at, lowers ? "true" : "false");
+		if (await_row(setup, has_gone, id, started_at, now_ms() + 2000) != NULL)
+			break;
+	}
+	await_return(setup, id, started_at);
+}
+
+static void restart_each(struct setup *setup, const char *condition)
+{
+	const char *ids = ask_nodes(
+		setup,
+		keep_format("SELECT string_agg(node_id || ',' || started_at, ',' ORDER BY node_id) FROM nodes"
+					" WHERE NOT is_last AND started_at IS NOT NULL AND %s",
+					condition),
+		NULL);
+
+	for (const char *id; (id = next_item(&ids, ',')) != NULL;)
+		restart_node(setup, id, next_item(&ids, ','), false);
+}
+
+/*
+ * A former primary restarts by itself.  A standby cannot lower max_connections and its like below the primary's values, unless it accepts no
+ * connections.  So the successor restarts that way, and the others can follow once it has been promoted.
+ */
+static void switch_over(struct setup *setup, const char *primary, const char *started_at)
+{
+	static const char successors[] = "SELECT node_id, is_pending, self FROM nodes WHERE is_successor AND "
+									 "is_ready ORDER BY is_pending, self, node_id";
+	const PGresult *row = await_row(setup, successors, NULL, NULL, now_ms() + OTHERS_MS);
+	const char *id = first_value(row);
+	bool lowers = row != NULL && PQgetvalue(row, 0, 1)[0] == 't';
+
+	if (row == NULL)
+		setup_fail("no node can take over from the primary, node %s\nHINT:  See \"paxosctl health\".",
+				   primary);
+	if (lowers && PQgetvalue(row, 0, 2)[0] == 't')
+		setup_fail(
+			"node %s would accept no connections for a moment\nHINT:  Run this command on the primary.", id);
+	if (lowers)
+		restart_node(setup, id, start_time(setup, id), true);
+	await_others(setup, primary);
+	remark("moving the primary from node %s to node %s", primary, id);
+	setup_note_change();
+	for (int64_t until = now_ms() + OTHERS_MS; now_ms() < until;)
+	{
+		(void) sql_try(&setup->local, "SELECT @paxos_transfer_primary($1::int)", id);
+		if (await_row(setup, "SELECT FROM nodes WHERE is_last AND node_id <> $1::int", primary, NULL,
+					  now_ms() + 2000) != NULL)
+		{
+			await_return(setup, primary, started_at);
+			return;
+		}
+	}
+	if (lowers)
+		restart_node(setup, id, start_time(setup, id), false);
+	setup_fail("could not move the primary to node %s\nHINT:  \"paxosctl transfer-primary %s\" shows why.",
+			   id, id);
+}
+
+/* pgBackRest takes no backup of a new primary before its first checkpoint. */
+static void make_checkpoint(struct setup *setup)
+{
+	struct connection *primary = shared_try_writable(setup);
+
+	if (primary != NULL)
+		(void) sql_try(primary, "CHECKPOINT");
+}
+
+static enum exit_status restart(struct setup *setup)
+{
+	bool is_physical = sql_is_physical(shared_connect(setup));
+	const char *is_due = setup->arguments->option[OPTION_ALL] != NULL ? "true" : "is_pending";
+	const char *last = ask_nodes(setup, "SELECT node_id FROM nodes WHERE is_last", NULL);
+	const char *started_at = start_time(setup, last);
+	bool is_last_due =
+		ask_nodes(setup, keep_format("SELECT %s FROM nodes WHERE node_id = $1::int", is_due), last)[0] == 't';
+	const char *left;
+
+	(void) sql_rows(shared_connect_for_change(setup), "SELECT paxoskv.check_restart()");
+	connection_pin(&setup->local, -1);
+	/* While the primary has higher values, a restart would change nothing on a standby that only has to lower them. */
+	restart_each(setup, is_last_due ? keep_format("%s AND NOT only_lowers", is_due) : is_due);
+	/* Another run of this command may have been quicker. */
+	is_last_due &= strcmp(start_time(setup, last), started_at) == 0;
+	if (is_last_due && is_physical &&
+		ask_nodes(setup, "SELECT count(*) > 1 FROM nodes WHERE voter", NULL)[0] == 't')
+	{
+		switch_over(setup, last, started_at);
+		restart_each(setup, "is_pending");
+		make_checkpoint(setup);
+	}
+	else if (is_last_due)
+	{
+		restart_node(setup, last, started_at, is_physical);
+		restart_each(setup, "is_pending");
+	}
+	left = ask_nodes(setup,
+					 "SELECT string_agg(node_id::text, ', ') FROM nodes WHERE is_pending OR started_at IS "
+					 "NULL OR problem IS NOT NULL",
+					 NULL);
+	if (left[0] != '\0')
+		complain("WARNING:  these nodes do not answer, refuse the latest version, or keep a higher value "
+				 "because the primary has it: %s\n"
+				 "HINT:  See paxoskv.stat_configuration.",
+				 left);
+	else
+		setup_print("All nodes run with their current settings.");
+	return left[0] != '\0' ? EXIT_NOT_SO : EXIT_DONE;
+}
+
+enum exit_status run_restart(struct session *session, const struct arguments *arguments)
+{
+	return setup_run(session, arguments, restart);
+}

@@ -1,0 +1,332 @@
+/*
+ * shared.c - the commands that show and change the settings and login rules that all nodes share.
+ *
+ * Each change reads the latest version, edits it in SQL, and hands the result to paxoskv.configure(), which has the nodes check it.
+ */
+#include <string.h>
+
+#include "command.h"
+#include "output.h"
+#include "request.h"
+#include "say.h"
+#include "shared.h"
+
+#define LATEST "(SELECT * FROM paxoskv.shared_configuration ORDER BY version DESC LIMIT 1) AS latest"
+/* Expressions on an element of column "settings". */
+#define NAME "split_part(setting, '=', 1)"
+#define VALUE "substr(setting, strpos(setting, '=') + 1)"
+#define WITHOUT_NAMES                                                                                        \
+	"SELECT setting FROM unnest(settings) AS setting WHERE " NAME " <> ALL ($2::text::text[])"
+#define NODES_WITH(column)                                                                                   \
+	"(SELECT string_agg(node_id::text, ', ' ORDER BY node_id) FROM nodes"                                    \
+	" WHERE name = ANY (string_to_array(lower(" column "), ', ')))"
+#define SQUEEZED(rule) "regexp_replace(btrim(" rule "), '\\s+', ' ', 'g')"
+
+/* ---------------------------------------------------------------- connecting */
+
+struct connection *shared_connect(struct setup *setup)
+{
+	struct connection *any = &setup->local;
+
+	*any = connection_duplicate(&setup->session->connection,
+								SESSION_OPTIONS " -c paxoskv.commit_timeout=10s -c datestyle=ISO");
+	any->lifts_transaction_timeout = true;
+	if (!sql_is_true(any, "SELECT to_regclass('paxoskv.stat_configuration') IS NOT NULL"))
+		setup_fail("this command needs paxoskv " VERSION ", but the extension has version %s\n"
+				   "HINT:  Upgrade all nodes, and run ALTER EXTENSION paxoskv UPDATE.",
+				   any->version);
+	if (!sql_is_true(any, "SELECT current_setting('is_superuser')::boolean"))
+		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use the join file.",
+				   PQuser(any->server));
+	return any;
+}
+
+/* A standby that "join" has set up has the administrator's password, so the command works on any node's own socket too. */
+struct connection *shared_try_writable(struct setup *setup)
+{
+	struct connection *any = &setup->local;
+	const char *password = NULL;
+
+	for (int i = 0; i < any->n_nodes; i++)
+	{
+		connection_pin(any, i);
+		if (first_value(sql_try(any, "SELECT pg_is_in_recovery()"))[0] == 'f')
+			return any;
+	}
+	connection_pin(any, -1);
+	password = next_item(&(const char *){sql_value(any, READ_CREDENTIAL, "password")}, '\n');
+	if (password == NULL)
+		return NULL;
+	standby_connect_to_primary(setup, any, password);
+	return setup->member.n_nodes > 0 ? &setup->member : any;
+}
+
+/* A node may lag, so the versions are read where they are written, after all earlier changes. */
+struct connection *shared_connect_for_change(struct setup *setup)
+{
+	struct connection *writable;
+
+	if (setup->local.n_nodes == 0)
+		(void) shared_connect(setup);
+	if ((writable = shared_try_writable(setup)) == NULL)
+		setup_fail(
+			"this server is a standby\nHINT:  Run the command on the primary, or list all nodes in --host.");
+	(void) sql_rows(writable, "SELECT @paxos_sync(NULL::text)");
+	return writable;
+}
+
+static enum exit_status show(struct setup *setup, const char *text, const char *value)
+{
+	struct connection *any = shared_connect(setup);
+
+	/* Without a majority, this node's last version is better than none. */
+	(void) sql_try(any, "SELECT @paxos_sync(NULL::text)");
+	print_table(setup->arguments, any, sql_rows(any, text, value));
+	return EXIT_DONE;
+}
+
+/* ---------------------------------------------------------------- making a change */
+
+static void report_nodes(struct connection *connection, const char *version)
+{
+	static const char text[] =
+		"SELECT format('Node %s has not applied it yet: %s.', node_id, CASE WHEN version IS NULL THEN 'it "
+		"does not "
+		"answer' ELSE coalesce(problem, 'it is catching up') END) FROM nodes WHERE coalesce(version < "
+		"$1::bigint, true)"
+		" UNION ALL SELECT format('Node %s overrides %s.', node_id, overridden) FROM nodes WHERE overridden "
+		"IS NOT NULL"
+		" UNION ALL SELECT format('Run \"paxosctl restart\" to apply %s.', string_agg(DISTINCT name, ', '))"
+		" FROM nodes, string_to_table(pending_restart, ', ') AS name HAVING count(*) > 0";
+	const PGresult *rows = sql_try(
+		connection, keep_format("WITH nodes AS (TABLE paxoskv.stat_configuration) %s", text), version);
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		setup_print("%s", PQgetvalue(rows, i, 0));
+}
+
+/* The expressions can use the columns of the latest version, and the two values as $1 and $2. */
+static enum exit_status change(struct setup *setup, struct connection *connection, const char *settings,
+							   const char *rules, const char *first, const char *second)
+{
+	const struct statement statement = {
+		.query = {keep_format("SELECT paxoskv.configure(%s, %s, version), $1::text, $2::text FROM " LATEST,
+							  settings, rules),
+				  {first, second},
+				  2},
+		.effect = EFFECT_ONCE,
+		.no_limit = true};
+	enum exit_status status;
+	PGresult *row = ask(connection, &statement, timeout_of(setup->arguments), &status);
+	const char *version = keep_format("%s", first_value(row));
+
+	PQclear(row);
+	if (status != EXIT_DONE)
+		return status;
+	setup_note_change();
+	setup_print("The shared configuration is at version %s.", version);
+	report_nodes(connection, version);
+	return EXIT_DONE;
+}
+
+static const char *append_element(const char *elements, const char *text)
+{
+	const char *escaped = quote_text(text, '\\', "\\\\");
+
+	escaped = keep_format("%.*s", (int) strlen(escaped) - 2, escaped + 1);
+	return keep_format("%s%s%s", elements, elements[0] != '\0' ? "," : "", quote_text(escaped, '"', "\\\""));
+}
+
+/* ---------------------------------------------------------------- settings */
+
+static enum exit_status list_settings(struct setup *setup)
+{
+	static const char text[] =
+		"WITH nodes AS MATERIALIZED (TABLE paxoskv.stat_configuration)"
+		" SELECT name, value, " NODES_WITH("overridden") " AS overridden_on, " NODES_WITH(
+			"pending_restart") " AS restart_pending_on FROM (SELECT " NAME " AS name, " VALUE
+							   " AS value FROM " LATEST ", unnest(settings) AS setting) AS settings WHERE "
+														"lower($1) IN ('', name) ORDER BY 1";
+
+	return show(setup, text, setup->arguments->count > 0 ? setup->arguments->words[0] : "");
+}
+
+static const char *lower_name(const char *name)
+{
+	char *copy = copy_text(name);
+
+	for (char *at = copy; *at != '\0'; at++)
+		*at = *at >= 'A' && *at <= 'Z' ? (char) (*at - 'A' + 'a') : *at;
+	return keep_text(copy);
+}
+
+/* A pair can also be one word, as in postgres -c. */
+static enum exit_status set_settings(struct setup *setup)
+{
+	const struct arguments *arguments = setup->arguments;
+	const char *settings = "";
+	const char *names = "";
+
+	for (int i = 0; i < arguments->count; i++)
+	{
+		const char *word = arguments->words[i];
+		const char *equals = strchrnul(word, '=');
+		const char *name = lower_name(keep_format("%.*s", (int) (equals - word), word));
+
+		if (*equals == '\0' && (++i == arguments->count || strcmp(arguments->words[i], "=") == 0))
+			setup_fail("no value is given for \"%s\"\nHINT:  Write NAME VALUE or NAME=VALUE.", name);
+		names = append_element(names, name);
+		settings = append_element(
+			settings, keep_format("%s=%s", name, *equals != '\0' ? equals + 1 : arguments->words[i]));
+	}
+	return change(setup, shared_connect_for_change(setup),
+				  "ARRAY(" WITHOUT_NAMES " UNION ALL (SELECT DISTINCT ON (" NAME
+				  ") setting FROM unnest($1::text::text[])"
+				  " WITH ORDINALITY AS given (setting, n) ORDER BY " NAME ", n DESC) ORDER BY 1)",
+				  "rules", keep_format("{%s}", settings), keep_format("{%s}", names));
+}
+
+static enum exit_status reset_settings(struct setup *setup)
+{
+	struct connection *connection = shared_connect_for_change(setup);
+	const char *names = "";
+
+	for (int i = 0; i < setup->arguments->count; i++)
+	{
+		const char *name = lower_name(setup->arguments->words[i]);
+
+		if (!sql_is_true(connection,
+						 "SELECT true FROM " LATEST ", unnest(settings) AS setting WHERE " NAME " = $1",
+						 name))
+			setup_fail("\"%s\" is not a shared setting\nHINT:  \"paxosctl settings\" lists those.", name);
+		names = append_element(names, name);
+	}
+	return change(setup, connection, "ARRAY(" WITHOUT_NAMES ")", "rules", "", keep_format("{%s}", names));
+}
+
+/* ---------------------------------------------------------------- rules */
+
+static enum exit_status list_rules(struct setup *setup)
+{
+	const char *nodes;
+
+	(void) show(setup,
+				"SELECT number, rule FROM " LATEST ", unnest(rules) WITH ORDINALITY AS r (rule, number)",
+				NULL);
+	nodes = sql_value(&setup->local, "SELECT string_agg(node_id::text, ', ') FROM paxoskv.stat_configuration"
+									 " WHERE overridden ~ 'pg_hba[.]conf'");
+	if (nodes[0] != '\0')
+		remark("these nodes have rules of their own before the shared ones: %s", nodes);
+	return EXIT_DONE;
+}
+
+/* Returns the number of the shared rule that has this text or number, or "". */
+static const char *find_rule(struct connection *connection, const char *rule)
+{
+	return sql_value(connection,
+					 "SELECT n FROM " LATEST ", unnest(rules) WITH ORDINALITY AS r (rule, n) WHERE " SQUEEZED(
+						 "$1") " IN (n::text, " SQUEEZED("rule") ")",
+					 rule);
+}
+
+/* Adding a rule again only moves it, so a script can be repeated. */
+static enum exit_status add_rule(struct setup *setup)
+{
+	const struct arguments *arguments = setup->arguments;
+	const char *position = arguments->count > 1 ? arguments->words[1] : NULL;
+	struct connection *connection;
+
+	if (position != NULL && !check_number(position, "the position"))
+		return EXIT_NOT_DONE;
+	connection = shared_connect_for_change(setup);
+	if (position == NULL)
+		position = find_rule(connection, arguments->words[0]);
+	return change(
+		setup, connection, "settings",
+		"ARRAY(SELECT rule FROM (SELECT rule, row_number() OVER (ORDER BY n) FROM unnest(rules) WITH "
+		"ORDINALITY AS r (rule, n) WHERE " SQUEEZED("rule") " <> " SQUEEZED(
+			"$1") " UNION ALL SELECT btrim($1), nullif($2::text, '')::numeric - 0.5) AS r (rule, n) ORDER BY "
+				  "n)",
+		arguments->words[0], position);
+}
+
+static enum exit_status remove_rule(struct setup *setup)
+{
+	struct connection *connection = shared_connect_for_change(setup);
+	const char *number = find_rule(connection, setup->arguments->words[0]);
+
+	if (number[0] == '\0')
+		setup_fail(
+			"there is no such shared rule\nHINT:  \"paxosctl rules\" lists them. To overrule a line of the "
+			"nodes' own files, add a rule with the method \"reject\".");
+	/* Another change may come first, and the number would then mean another rule. */
+	return change(setup, connection, "settings", "array_remove(rules, $1::text)",
+				  sql_value(connection, "SELECT rules[$1::int] FROM " LATEST, number), "");
+}
+
+static enum exit_status set_rules(struct setup *setup)
+{
+	const char *path = setup->arguments->words[0];
+	const char *text = read_required_file(strcmp(path, "-") == 0 ? "/dev/stdin" : path);
+	const char *rules = "";
+
+	text += strncmp(text, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
+	for (const char *rule; (rule = rules_next(&text)) != NULL;)
+		if (rule[0] != '\0')
+			rules = append_element(rules, rule);
+	return change(setup, shared_connect_for_change(setup), "settings", "$1::text::text[]",
+				  keep_format("{%s}", rules), "");
+}
+
+/* ---------------------------------------------------------------- earlier versions */
+
+static enum exit_status list_versions(struct setup *setup)
+{
+	static const char text[] =
+		"SELECT version, date_trunc('second', changed_at) AS changed_at, changed_by, "
+		"coalesce(nullif(array_to_string("
+		"ARRAY(SELECT '-' || item FROM unnest(earlier) AS item WHERE item <> ALL (items)) ||"
+		" ARRAY(SELECT '+' || item FROM unnest(items) AS item WHERE item <> ALL (earlier)), '; '), ''),"
+		" 'the order of the rules') AS changes FROM (SELECT *, settings || rules AS items,"
+		" lag(settings || rules, 1, '{}') OVER (ORDER BY version) AS earlier FROM "
+		"paxoskv.shared_configuration) AS v"
+		" WHERE version > 0 ORDER BY 1";
+
+	return show(setup, text, NULL);
+}
+
+static enum exit_status restore_version(struct setup *setup)
+{
+	const char *version = setup->arguments->words[0];
+	struct connection *connection;
+	const PGresult *row;
+
+	if (!check_number(version, "the version"))
+		return EXIT_NOT_DONE;
+	connection = shared_connect_for_change(setup);
+	row = sql_rows(connection,
+				   "SELECT settings, rules FROM paxoskv.shared_configuration WHERE version = $1::numeric",
+				   version);
+	if (PQntuples(row) == 0)
+		setup_fail("there is no version %s\nHINT:  \"paxosctl config-history\" lists the last 100.", version);
+	return change(setup, connection, "$1::text::text[]", "$2::text::text[]", PQgetvalue(row, 0, 0),
+				  PQgetvalue(row, 0, 1));
+}
+
+/* ---------------------------------------------------------------- the commands */
+
+#define SETUP_COMMAND(name, function)                                                                        \
+	enum exit_status name(struct session *session, const struct arguments *arguments)                        \
+	{                                                                                                        \
+		return setup_run(session, arguments, function);                                                      \
+	}
+
+SETUP_COMMAND(run_settings, list_settings)
+SETUP_COMMAND(run_settings_set, set_settings)
+SETUP_COMMAND(run_settings_reset, reset_settings)
+SETUP_COMMAND(run_rules, list_rules)
+SETUP_COMMAND(run_rules_add, add_rule)
+SETUP_COMMAND(run_rules_remove, remove_rule)
+SETUP_COMMAND(run_rules_set, set_rules)
+SETUP_COMMAND(run_config_history, list_versions)
+SETUP_COMMAND(run_config_restore, restore_version)

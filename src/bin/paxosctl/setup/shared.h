@@ -1,0 +1,16 @@
+/*
+ * shared.h - connections for the commands that act on all nodes at once: those of shared.c and restart.c.
+ */
+#ifndef SETUP_SHARED_H
+#define SETUP_SHARED_H
+
+#include "setup.h"
+
+/* Returns a superuser's connection to any of the user's hosts. */
+struct connection *shared_connect(struct setup *setup);
+/* After that: returns one on which the cluster can be changed, which in physical mode leads to the primary.  Returns NULL if it finds none. */
+struct connection *shared_try_writable(struct setup *setup);
+/* Connects like those two, and fails if it finds no such connection. */
+struct connection *shared_connect_for_change(struct setup *setup);
+
+#endif /* SETUP_SHARED_H */

@@ -1,0 +1,256 @@
+/*
+ * readers.c - the sessions that paxoskv.standby_reads keeps on their node (U44).
+ *
+ * A transaction has to be checked before it is even parsed, because the table that it names may be new, and PostgreSQL has no hook that early.
+ * So the session waits for its next request inside the call that sends ReadyForQuery.  It holds no snapshot or lock there, which could block
+ * the replay that it waits for.  If a transaction has begun on a path that this file does not know, its first query fails.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "commands/async.h"
+#include "miscadmin.h"
+#include "replication/walsender.h"
+#include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
+#include "utils/snapmgr.h"
+#include "utils/timeout.h"
+
+#include "pg_compat.h"
+#include "physical/freshness.h"
+#include "physical/readers.h"
+#include "serving/term/term.h"
+#include "store/client/port.h"
+#include "store/client/replies.h"
+#include "store/client/request.h"
+#include "store/shared/settings.h"
+
+/* The replies to Parse, Close and Describe, and those that can come at any time. */
+#define PREPARING_REPLIES "13tTn"
+#define ASYNCHRONOUS_REPLIES "ANS"
+
+/* The level of paxoskv.standby_reads for which the current transaction, or else the next one, has been checked. */
+static int confirmed = STANDBY_READS_OFF;
+static bool was_canceled = false;
+/* The slot of a round that began after the current statement had arrived, or 0. */
+static uint64 statement_slot = 0;
+static bool has_read_keys = false;
+
+/* What the client has had done since the last ReadyForQuery. */
+static enum
+{
+	PROGRESS_NONE,
+	PROGRESS_PREPARES,
+	PROGRESS_RUNS,
+	PROGRESS_OWN_SYNC
+} progress = PROGRESS_RUNS;
+
+/* Whether the client has sent another statement after the utility statement that began at sequel_time, without a ReadyForQuery in between. */
+static enum
+{
+	SEQUEL_NONE,
+	SEQUEL_IN_STRING,
+	SEQUEL_UNKNOWN
+} sequel = SEQUEL_NONE;
+static TimestampTz sequel_time;
+
+/* A session that is bound to a term runs on the primary anyway, and may move. */
+static bool is_reader(void)
+{
+	return paxoskv_standby_reads != STANDBY_READS_OFF && term_of_session() == 0 && MyProcPort != NULL &&
+		   !am_walsender;
+}
+
+/* ---------------------------------------------------------------- checking a transaction */
+
+static const char *explain_failure(bool is_fresh)
+{
+	if (!is_fresh)
+		return "It cannot confirm that it is within paxoskv.max_standby_lag of the primary.";
+	return freshness_is_possible()
+			   ? "It could not confirm within paxoskv.commit_timeout that it has all commits."
+			   : "Fresh reads on standbys are not possible until all nodes have been upgraded.";
+}
+
+/* A session that reads keys waits for those here too, because a statement's snapshot could block replay. */
+static bool await_fresh_data(void)
+{
+	uint64 deadline = request_deadline();
+	uint64 slot;
+
+	if (!freshness_await(deadline, &slot) ||
+		(has_read_keys && !IsTransactionOrTransactionBlock() && !freshness_await_keys(deadline, slot)))
+		return false;
+	statement_slot = progress == PROGRESS_NONE ? slot : 0;
+	return true;
+}
+
+/*
+ * An error in the middle of a reply would break the protocol, so a cancel request takes effect at the next statement.  Any other failure ends
+ * the session: its pool replaces it, and the driver then skips this node.
+ */
+static void confirm(void)
+{
+	bool is_fresh = paxoskv_standby_reads == STANDBY_READS_FRESH;
+	bool exited_on_error = ExitOnAnyError;
+	bool is_good;
+
+	HOLD_CANCEL_INTERRUPTS();
+	ExitOnAnyError = true;
+	is_good = is_fresh ? await_fresh_data() : !RecoveryInProgress() || freshness_is_within_bound();
+	ExitOnAnyError = exited_on_error;
+	if ((was_canceled = !is_good && QueryCancelPending))
+		QueryCancelPending = false;
+	RESUME_CANCEL_INTERRUPTS();
+	if (is_good)
+		confirmed = paxoskv_standby_reads;
+	else if (!was_canceled)
+		ereport(FATAL,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("terminating connection because the data of node %d may be too old", paxoskv_node_id),
+				 errdetail_internal("%s", explain_failure(is_fresh)), errhint("Connect to another node.")));
+}
+
+/* ---------------------------------------------------------------- noticing where one begins */
+
+/* Returns the type of the client's next message, and waits for that as the server would. */
+static int peek_message(void)
+{
+	int type;
+
+	pq_startmsgread();
+	type = pq_peekbyte();
+	pq_endmsgread();
+	return type;
+}
+
+static void after_ready(void)
+{
+	int type;
+
+	if (IsTransactionOrTransactionBlock())
+		return;
+	confirmed = STANDBY_READS_OFF;
+	was_canceled = false;
+	if (!is_reader())
+		return;
+	while (!replies_wait_for_client(-1) || replies_discard_input())
+		if (notifyInterruptPending)
+			ProcessNotifyInterrupt(true);
+	/* As in any idle backend, a cancel request that precedes the request means nothing. */
+	QueryCancelPending = false;
+	if ((type = peek_message()) != 'X' && type != EOF)
+		confirm();
+}
+
+/* A transaction can also follow COMMIT or SET at once: in the same string, in a pipeline, or in a chain. */
+static void after_command(void)
+{
+	if (sequel_time != GetCurrentStatementStartTimestamp())
+		sequel = SEQUEL_NONE;
+	if (is_reader() && confirmed < paxoskv_standby_reads && !was_canceled &&
+		!(FirstSnapshotSet && IsolationUsesXactSnapshot()) &&
+		(IsTransactionBlock() || sequel == SEQUEL_IN_STRING ||
+		 (sequel == SEQUEL_UNKNOWN && strchr("PBDEC", peek_message()) != NULL)))
+		confirm();
+	sequel = SEQUEL_NONE;
+}
+
+static bool before_reply(char type, const char *body, size_t length)
+{
+	bool is_own = type == REPLY_READY_FOR_QUERY && progress == PROGRESS_OWN_SYNC;
+
+	if (type == REPLY_READY_FOR_QUERY)
+		progress = PROGRESS_NONE;
+	else if (progress <= PROGRESS_PREPARES && strchr(ASYNCHRONOUS_REPLIES, type) == NULL)
+		progress = strchr(PREPARING_REPLIES, type) != NULL ? PROGRESS_PREPARES : PROGRESS_RUNS;
+	if (type == REPLY_READY_FOR_QUERY || type == REPLY_COMMAND_COMPLETE || type == REPLY_PORTAL_SUSPENDED)
+		statement_slot = 0;
+	if (type == REPLY_COMMAND_COMPLETE)
+		after_command();
+	return !is_own;
+}
+
+/*
+ * Some drivers prepare a statement with Flush instead of Sync, and execute it much later, in what is still the same implicit transaction.  So the
+ * session ends that with a Sync of its own, whose ReadyForQuery the client does not get.
+ */
+static int flush(void)
+{
+	if (progress == PROGRESS_PREPARES && debug_query_string == NULL && is_reader() && !IsTransactionBlock() &&
+		!pq_is_reading_msg() && !compat_has_buffered_input())
+	{
+		progress = PROGRESS_OWN_SYNC;
+		disable_timeout(STATEMENT_TIMEOUT, false);
+		replies_unread("S\0\0\0\4", 5);
+	}
+	return replies_flush();
+}
+
+void readers_follow_setting(void)
+{
+	if (is_reader())
+		replies_set_tracker(before_reply, after_ready, flush);
+}
+
+/* Only the simple protocol hides its portal.  In the extended one, the next message tells whether a statement follows. */
+void readers_note_utility(const Utility *utility)
+{
+	const PlannedStmt *statement = utility->statement;
+	const char *rest;
+
+	if (utility->context != PROCESS_UTILITY_TOPLEVEL || ActivePortal == NULL)
+		return;
+	rest = utility->text + Max(statement->stmt_location, 0) + statement->stmt_len;
+	sequel_time = GetCurrentStatementStartTimestamp();
+	if (ActivePortal->visible)
+		sequel = SEQUEL_UNKNOWN;
+	else if (statement->stmt_len > 0 && rest[strspn(rest, "; \t\r\n")] != '\0')
+		sequel = SEQUEL_IN_STRING;
+	else
+		sequel = SEQUEL_NONE;
+}
+
+/*
+ * The transactions of a procedure count as one, because its client has sent them together.  The server also runs transactions of its own
+ * while it reads a message.
+ */
+void readers_end_transaction(void)
+{
+	if (statement_nesting == 0 && !pq_is_reading_msg())
+		confirmed = STANDBY_READS_OFF;
+}
+
+/* ---------------------------------------------------------------- statements */
+
+/* A login trigger runs before the client's first query. */
+void readers_check_statement(void)
+{
+	if (confirmed >= paxoskv_standby_reads || !is_reader())
+		return;
+	if (was_canceled)
+		ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("canceling statement due to user request")));
+	if (debug_query_string != NULL)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+			 errmsg("cannot apply paxoskv.standby_reads to a transaction that has already begun"),
+			 errhint("Set it before the transaction's first query. In a pipeline, send a Sync message after "
+					 "each COMMIT.")));
+}
+
+void readers_await_keys(void)
+{
+	uint64 deadline = request_deadline();
+	uint64 slot = statement_slot;
+
+	has_read_keys = true;
+	if ((slot != 0 || freshness_await(deadline, &slot)) && freshness_await_keys(deadline, slot))
+		return;
+	CHECK_FOR_INTERRUPTS();
+	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+					errmsg("node %d could not catch up with the primary", paxoskv_node_id),
+					errdetail_internal("%s", explain_failure(true)),
+					errhint("Retry on another node, or read with consistency 'local'.")));
+}

@@ -1,0 +1,448 @@
+/*
+ * functions.c - the SQL functions behind paxosctl's commands for the shared configuration and for restarts.
+ *
+ * A change takes two commands.  The first proposes it, so that each node can check it, and the second makes it the next version.
+ */
+#include "postgres.h"
+
+#include <netdb.h>
+
+#include "catalog/pg_type.h"
+#include "common/ip.h"
+#include "funcapi.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "regex/regex.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/guc_tables.h"
+#include "utils/timestamp.h"
+
+#include "base/shared_files.h"
+#include "catalog/pg_collation.h"
+#include "pg_compat.h"
+#include "store/api/arguments.h"
+#include "store/api/result.h"
+#include "store/catalog/policy_rows.h"
+#include "store/client/command.h"
+#include "store/client/errors.h"
+#include "store/client/port.h"
+#include "store/client/request.h"
+#include "store/configuration/document.h"
+#include "store/features/features.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+#include "store/shared/workers.h"
+
+PG_FUNCTION_INFO_V1(paxoskv_configure);
+PG_FUNCTION_INFO_V1(paxoskv_check_restart);
+PG_FUNCTION_INFO_V1(paxoskv_restart_node);
+PG_FUNCTION_INFO_V1(paxoskv_read_shared_configuration);
+PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
+
+#define FEATURE "the shared configuration"
+#define VERSIONS_KEPT 100
+#define DOCUMENT_BYTES_MAX (256 * 1024)
+#define DOCUMENT_COLUMNS 5
+#define REPORT_COLUMNS 8
+#define POLL_MS 50
+/* In units of paxoskv.commit_timeout: how long the members get to check a proposal, and then to apply it. */
+#define PATIENCE_TIMEOUTS 3
+#define ORDER_MS 3000
+
+#define SETTING_NAME "^[a-z_][a-z0-9_]*([.][a-z_][a-z0-9_]*)*$"
+/* These identify a node, name its files, or decide how it can be reached. */
+#define NODE_SETTINGS                                                                                        \
+	"^(paxoskv[.](node_id|peers|join|listen|sql_address|physical|cluster_name|database|tls.*)|"              \
+	"[^.]*(file|_dir|_directory)|paxoskv[.].*(_file|_directory)|include.*|port|listen_addresses|"            \
+	"unix_socket_.*|ssl|ssl_max_protocol_version|io_method|db_user_namespace|(dynamic_)?shared_memory_type|" \
+	"cluster_name|primary_.*|"                                                                               \
+	"recovery_target.*|restore_command|synchronous_standby_names|hot_standby)$"
+
+/* EXECUTE is not enough, and neither is GRANT ALTER SYSTEM, because settings can run programs. */
+static void require_superuser(const char *action)
+{
+	client_require_preloaded();
+	if (!superuser())
+		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("permission denied to %s", action),
+						errdetail("Only superusers may do that.")));
+}
+
+/* ---------------------------------------------------------------- arguments */
+
+static bool matches(const char *pattern, const char *name)
+{
+	return RE_compile_and_execute(cstring_to_text(pattern), (char *) name, (int) strlen(name), REG_ADVANCED,
+								  C_COLLATION_OID, 0, NULL);
+}
+
+static const struct config_generic *find_setting(const char *name)
+{
+	int n;
+	struct config_generic **all = compat_guc_variables(&n);
+
+	for (int i = 0; i < n; i++)
+		if (pg_strcasecmp(all[i]->name, name) == 0)
+			return all[i];
+	return NULL;
+}
+
+/* A library that is not loaded here, or an application, may define a name with a dot. */
+static void check_setting(const char *item)
+{
+	const char *name = setting_name(item);
+	const struct config_generic *setting = find_setting(name);
+
+	if (strchr(item, '=') == NULL || !matches(SETTING_NAME, name) ||
+		(setting == NULL && !matches("^(?!paxoskv[.]).*[.]", name)))
+		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
+						errmsg("unrecognized configuration parameter \"%s\"", name)));
+	if (setting != NULL && (setting->context == PGC_INTERNAL || (setting->flags & GUC_DISALLOW_IN_FILE) != 0))
+		ereport(ERROR, (errcode(ERRCODE_CANT_CHANGE_RUNTIME_PARAM),
+						errmsg("parameter \"%s\" cannot be set in a configuration file", name)));
+	/* Outside physical mode, each node has a WAL of its own, and so needs an archive of its own. */
+	if (matches(NODE_SETTINGS, name) || (!paxoskv_physical && matches("^archive_", name)) ||
+		(setting != NULL && (setting->group == DEVELOPER_OPTIONS ||
+							 (matches("^paxoskv[.]", name) && (setting->flags & GUC_NOT_IN_SAMPLE) != 0))))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("parameter \"%s\" cannot be shared", name),
+				 errdetail("It describes one server, or a wrong value could cut off all nodes at once."),
+				 errhint("Set it on each node, one at a time, with ALTER SYSTEM or in postgresql.conf.")));
+	if (setting != NULL)
+		(void) set_config_option(name, strchr(item, '=') + 1, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET,
+								 false, ERROR, false);
+}
+
+/* A backslash at the end would swallow the mark, and a blank line could not carry it. */
+static void check_rule(const char *rule)
+{
+	if (!matches("^[^#[:space:]](.*[^\\\\[:space:]])?$", rule) || strstr(rule, SHARED_RULE_MARK) != NULL)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid rule \"%s\"", rule),
+						errhint("Write each rule as one line of pg_hba.conf.")));
+}
+
+static List *list_argument(FunctionCallInfo fcinfo, int position, const char *name,
+						   void (*check)(const char *))
+{
+	List *items = NIL;
+	ArrayIterator iterator;
+	Datum value;
+	bool is_null;
+
+	sql_require_argument(fcinfo, position, name);
+	iterator = array_create_iterator(PG_GETARG_ARRAYTYPE_P(position), 0, NULL);
+	while (array_iterate(iterator, &value, &is_null))
+	{
+		char *item = is_null ? "" : TextDatumGetCString(value);
+
+		if (strpbrk(item, "\r\n") != NULL)
+			ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+							errmsg("%s must not contain line breaks", name)));
+		check(item);
+		items = lappend(items, item);
+	}
+	return items;
+}
+
+static const char *client_address(void)
+{
+	char host[NI_MAXHOST] = "";
+
+	if (MyProcPort != NULL && MyProcPort->raddr.addr.ss_family != AF_UNIX)
+		(void) pg_getnameinfo_all(&MyProcPort->raddr.addr, (int) MyProcPort->raddr.salen, host, sizeof(host),
+								  NULL, 0, NI_NUMERICHOST);
+	return pstrdup(host);
+}
+
+/* ---------------------------------------------------------------- the members' reports */
+
+typedef struct Member
+{
+	uint32 node_id;
+	bool is_voter;
+	bool answers;
+	bool is_checking; /* it has the tables, so its answer is worth waiting for */
+	struct configuration_report report;
+} Member;
+
+/* A peer's text can be in any encoding, and may have been cut within a character. */
+static void make_valid(char *text)
+{
+	if (!pg_verifymbstr(text, (int) strlen(text), true))
+		for (; *text != '\0'; text++)
+			*text = IS_HIGHBIT_SET(*text) ? '?' : *text;
+}
+
+/* Returns false if a connected member has not yet answered that question. */
+static bool copy_members(Member members[PAXOS_MAX_MEMBERS], int *n, uint64 asked)
+{
+	const StateBoard *board = &paxos_shared->state;
+	bool is_complete = true;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (*n = 0; *n < board->n_nodes; (*n)++)
+	{
+		const NodeState *node = &board->nodes[*n];
+		bool answers = node->connected && node->vitals_answered >= asked;
+
+		members[*n] = (Member){node->node_id, node->voter, answers && node->details.configuration.port != 0,
+							   answers && (!paxoskv_physical || node->node_id == (uint32) paxoskv_node_id ||
+										   (node->vitals & VITAL_STREAMS) != 0),
+							   node->details.configuration};
+		is_complete &= answers || !node->connected;
+	}
+	LWLockRelease(paxos_shared->status_lock);
+	return is_complete;
+}
+
+static void pause_for_reports(void)
+{
+	(void) ConditionVariableTimedSleep(&paxos_shared->state.heard_cv, POLL_MS,
+									   compat_wait_event("PaxoskvMembers"));
+}
+
+/* Asks all members, and returns their number. */
+static int ask_members(Member members[PAXOS_MAX_MEMBERS])
+{
+	uint64 asked = vitals_ask();
+	int n;
+
+	while (!copy_members(members, &n, asked) &&
+		   request_time_left(asked + (uint64) paxoskv_election_timeout) > 0)
+		pause_for_reports();
+	ConditionVariableCancelSleep();
+	for (Member *member = members; member < members + n; member++)
+	{
+		make_valid(member->report.refusal);
+		make_valid(member->report.problem);
+		make_valid(member->report.overridden);
+		make_valid(member->report.pending);
+	}
+	return n;
+}
+
+/* Waits for the members' verdicts on that proposal, or else until they have applied that version.  Returns their number. */
+static int await_members(Member members[PAXOS_MAX_MEMBERS], uint64 proposal, uint64 version)
+{
+	uint64 deadline = clock_ms() + PATIENCE_TIMEOUTS * (uint64) paxoskv_commit_timeout;
+
+	/* Apply commits asynchronously, and the standbys get only what is flushed. */
+	worker_flush_wal();
+	for (;; pg_usleep(POLL_MS * 1000L))
+	{
+		int n = ask_members(members);
+		bool is_complete = true;
+
+		CHECK_FOR_INTERRUPTS();
+		for (const Member *member = members; member < members + n; member++)
+			is_complete &= !member->is_checking ||
+						   (member->report.checked >= proposal && member->report.version >= version);
+		if (is_complete || request_time_left(deadline) == 0)
+			return n;
+	}
+}
+
+/* ---------------------------------------------------------------- making a change */
+
+pg_noreturn static void refuse_concurrent_change(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					errmsg("the shared configuration is being changed by another session"),
+					errdetail("Nothing was changed."), errhint("Look at it again, and repeat the change.")));
+}
+
+/* Returns NULL if all that have checked the proposal agree, and they are a majority of the voters. */
+static const char *find_objection(uint64 proposal)
+{
+	Member members[PAXOS_MAX_MEMBERS];
+	int n = await_members(members, proposal, 0);
+	int margin = 0;
+
+	for (const Member *member = members; member < members + n; member++)
+	{
+		bool has_checked = member->answers && member->report.checked == proposal;
+
+		if (member->answers && member->report.checked > proposal)
+			refuse_concurrent_change();
+		if (has_checked && member->report.refusal[0] != '\0')
+			return psprintf("On node %u, %s", member->node_id, member->report.refusal);
+		margin += !member->is_voter ? 0 : has_checked ? 1 : -1;
+	}
+	return margin > 0 ? NULL : "Too few voters have checked it in time; see paxos_health()";
+}
+
+static void withdraw_proposal(void)
+{
+	struct operation delete = policy_operation(OPERATION_DELETE, PROPOSAL_KEY, NULL);
+
+	command_submit_preparatory(&delete, 1);
+}
+
+static void propose(const char *text, const char *what)
+{
+	struct operation put = policy_operation(OPERATION_PUT, PROPOSAL_KEY, text);
+	const char *objection;
+	uint64 revision;
+
+	command_submit_preparatory(&put, 1);
+	if (policy_read(PROPOSAL_KEY, &revision) == NULL ||
+		strcmp(policy_read(PROPOSAL_KEY, &revision), text) != 0)
+		refuse_concurrent_change();
+	if ((objection = find_objection(revision)) == NULL)
+		return;
+	withdraw_proposal();
+	ereport(ERROR, (errcode(ERRCODE_CONFIG_FILE_ERROR), errmsg("%s was refused", what),
+					errdetail_internal("%s. Nothing was changed.", objection)));
+}
+
+static void commit(const char *text, uint64 version)
+{
+	struct operation operations[] = {
+		policy_operation(OPERATION_PUT, document_key(version), text),
+		policy_operation(OPERATION_DELETE, PROPOSAL_KEY, NULL),
+		policy_operation(OPERATION_DELETE, document_key(version - Min(version, VERSIONS_KEPT)), NULL)};
+	Member members[PAXOS_MAX_MEMBERS];
+
+	operations[0].precondition = PRECONDITION_ABSENT;
+	if (!command_submit(operations, lengthof(operations), NULL, 0).succeeded)
+		refuse_concurrent_change();
+	(void) await_members(members, 0, version);
+}
+
+/* Until a cluster has a version, this node's files stand in for one.  They may be from before a restore or a major upgrade. */
+static List *list_versions(void)
+{
+	Document *proposal;
+	List *versions = documents_read(&proposal);
+	Document *files;
+
+	if (versions != NIL)
+		return versions;
+	files = files_read();
+	files->version = 0;
+	return list_make1(files);
+}
+
+Datum paxoskv_configure(PG_FUNCTION_ARGS)
+{
+	Document document = {.role = GetUserNameFromId(GetSessionUserId(), false), .client = client_address()};
+	const Document *latest;
+	const char *text;
+
+	require_superuser("change the shared configuration");
+	client_check_may_write("paxoskv.configure()");
+	document.settings = list_argument(fcinfo, 0, "settings", check_setting);
+	document.rules = list_argument(fcinfo, 1, "rules", check_rule);
+	sql_require_argument(fcinfo, 2, "replaces");
+	require_cluster_version(7, FEATURE);
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	document.version = documents_last_number() + 1;
+	latest = llast(list_versions());
+	if (latest->version != (uint64) PG_GETARG_INT64(2))
+		refuse_concurrent_change();
+	if (latest->version != 0 && strings_are_equal(latest->settings, document.settings) &&
+		strings_are_equal(latest->rules, document.rules))
+		PG_RETURN_INT64((int64) latest->version);
+	if (strlen(text = document_encode(&document)) > DOCUMENT_BYTES_MAX)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the shared configuration is too large"),
+				 errdetail("The limit is %d kB.", DOCUMENT_BYTES_MAX / 1024)));
+	propose(text, "the change of the shared configuration");
+	commit(text, document.version);
+	PG_RETURN_INT64((int64) document.version);
+}
+
+/* A server that fails to start stays down, so this precedes the first order. */
+Datum paxoskv_check_restart(PG_FUNCTION_ARGS)
+{
+	require_superuser("restart a node");
+	client_check_may_write("paxoskv.check_restart()");
+	require_cluster_version(7, FEATURE);
+	propose(document_encode(&(Document){.is_restart = true, .role = "", .client = ""}), "the restart");
+	withdraw_proposal();
+	PG_RETURN_VOID();
+}
+
+/* The caller repeats this until the node reports another start time. */
+Datum paxoskv_restart_node(PG_FUNCTION_ARGS)
+{
+	ConfigurationBoard *board;
+
+	require_superuser("restart a node");
+	client_check_session_may_write("paxoskv.restart_node()");
+	sql_require_argument(fcinfo, 0, "node_id");
+	sql_require_argument(fcinfo, 1, "started_at");
+	sql_require_argument(fcinfo, 2, "lowers");
+	board = &paxos_shared->state.configuration;
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	board->order =
+		(struct restart_order){(uint32) PG_GETARG_INT32(0), PG_GETARG_TIMESTAMPTZ(1), PG_GETARG_BOOL(2)};
+	board->order_until_ms = clock_ms() + ORDER_MS;
+	LWLockRelease(paxos_shared->status_lock);
+	configuration_board_announce();
+	PG_RETURN_VOID();
+}
+
+/* ---------------------------------------------------------------- the views */
+
+static Datum make_array(const List *items)
+{
+	ArrayBuildState *array = initArrayResult(TEXTOID, CurrentMemoryContext, false);
+	ListCell *cell;
+
+	foreach (cell, items)
+	{
+		make_valid(lfirst(cell));
+		array =
+			accumArrayResult(array, CStringGetTextDatum(lfirst(cell)), false, TEXTOID, CurrentMemoryContext);
+	}
+	return makeArrayResult(array, CurrentMemoryContext);
+}
+
+Datum paxoskv_read_shared_configuration(PG_FUNCTION_ARGS)
+{
+	ListCell *cell;
+
+	require_superuser("read the shared configuration");
+	client_require_database();
+	InitMaterializedSRF(fcinfo, 0);
+	foreach (cell, list_versions())
+	{
+		const Document *document = lfirst(cell);
+		RowBuilder row = row_begin(DOCUMENT_COLUMNS);
+
+		row_add_int64(&row, document->version);
+		row_add_int64_or_null(&row, (uint64) document->written_at);
+		row_add_text_or_null(&row, document->role != NULL ? document->role : "");
+		row_add(&row, make_array(document->settings));
+		row_add(&row, make_array(document->rules));
+		row_put(fcinfo, &row);
+	}
+	PG_RETURN_NULL();
+}
+
+Datum paxoskv_read_stat_configuration(PG_FUNCTION_ARGS)
+{
+	Member members[PAXOS_MAX_MEMBERS];
+	int n = paxos_shared != NULL ? ask_members(members) : 0;
+
+	InitMaterializedSRF(fcinfo, 0);
+	for (const Member *member = members; member < members + n; member++)
+	{
+		RowBuilder row = row_begin(REPORT_COLUMNS);
+
+		row_add_int32(&row, member->node_id);
+		row_add_int32(&row, member->report.port);
+		row_add(&row, TimestampTzGetDatum(member->report.started_at));
+		row_add_int64(&row, member->report.version);
+		row_add_text_or_null(&row, member->report.problem);
+		row_add_text_or_null(&row, member->report.overridden);
+		row_add_text_or_null(&row, member->report.pending);
+		row_add_bool(&row, member->report.only_lowers);
+		memset(row.nulls + 1, true, member->answers ? 0 : REPORT_COLUMNS - 1);
+		row_put(fcinfo, &row);
+	}
+	PG_RETURN_NULL();
+}

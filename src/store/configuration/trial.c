@@ -1,0 +1,294 @@
+/*
+ * trial.c - tests whether the server would start with a version's settings.
+ *
+ * Asked for its shared_memory_size, a postmaster goes through the first half of a start: it checks the settings against each other, preloads
+ * the libraries, and loads the certificates.  It needs a data directory that is not locked, so it gets one that has links to all files of the
+ * real one, and it writes to none of them.  The checks below cover what a start does after that.
+ */
+#include "postgres.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/string.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "pgtime.h"
+#include "storage/fd.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/guc_tables.h"
+#include "utils/varlena.h"
+
+#include "base/shared_files.h"
+#include "pg_compat.h"
+#include "store/configuration/document.h"
+#include "store/configuration/trial.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+#include "store/shared/workers.h"
+
+/* Base backups and pg_rewind skip names that begin with "pgsql_tmp". */
+#define DIRECTORY "pgsql_tmp_paxoskv_trial"
+/* This variable also passes the program's path to the shell, which saves quoting it. */
+#define TRIAL "PAXOSKV_TRIAL"
+#define COMMAND "\"$" TRIAL "\" -D " DIRECTORY " -c log_line_prefix= -C shared_memory_size 2>&1 </dev/null"
+#define LOADED "paxoskv is loaded"
+
+static shmem_request_hook_type next_shmem_request;
+
+static void request_shmem(void)
+{
+	if (next_shmem_request != NULL)
+		next_shmem_request();
+	shmem_request_space();
+}
+
+bool trial_begin(void)
+{
+	if (getenv(TRIAL) == NULL)
+		return false;
+	paxoskv_settings_check();
+	next_shmem_request = shmem_request_hook;
+	shmem_request_hook = request_shmem;
+	(void) puts(LOADED);
+	(void) fflush(stdout);
+	return true;
+}
+
+/* ---------------------------------------------------------------- the settings after the change */
+
+/* Adds the file's settings, or only those that follow the line that includes the shared ones. */
+static List *add_file(List *settings, const char *path, bool only_rest)
+{
+	FILE *file = AllocateFile(path, "r");
+	ConfigVariable *first = NULL;
+	ConfigVariable *last = NULL;
+
+	if (file == NULL)
+		return settings;
+	for (char *line; only_rest && (line = pg_get_line(file, NULL)) != NULL;)
+		only_rest = !files_is_include(line);
+	(void) ParseConfigFp(file, path, 0, ERROR, &first, &last);
+	(void) FreeFile(file);
+	for (const ConfigVariable *line = first; line != NULL; line = line->next)
+		if (!pg_str_endswith(line->filename, "/" SHARED_SETTINGS_FILE))
+			settings = lappend(settings, psprintf("%s=%s", line->name, line->value));
+	return settings;
+}
+
+static const char *value_of(const List *settings, const char *name, const char *value)
+{
+	ListCell *cell;
+
+	foreach (cell, settings)
+		if (pg_strcasecmp(setting_name(lfirst(cell)), name) == 0)
+			value = strchr(lfirst(cell), '=') + 1;
+	return value;
+}
+
+/*
+ * Returns "name=value" for all settings of the next start.  The last one of a name counts.  The image's entry point makes its option for
+ * shared_preload_libraries from the files, so a shared value of that setting is tried in any case.
+ */
+static List *list_settings(const List *shared)
+{
+	List *settings = list_concat(add_file(NIL, ConfigFileName, false), shared);
+	int n;
+	struct config_generic **all = compat_guc_variables(&n);
+
+	settings = add_file(add_file(settings, ConfigFileName, true), PG_AUTOCONF_FILENAME, false);
+	for (int i = 0; i < n; i++)
+		if (all[i]->source == PGC_S_ARGV && (strcmp(all[i]->name, "shared_preload_libraries") != 0 ||
+											 value_of(shared, all[i]->name, NULL) == NULL))
+			settings = lappend(settings,
+							   psprintf("%s=%s", all[i]->name, GetConfigOption(all[i]->name, false, false)));
+	return settings;
+}
+
+static bool is_on(const List *settings, const char *name)
+{
+	bool result = false;
+
+	return parse_bool(value_of(settings, name, "off"), &result) && result;
+}
+
+/* ---------------------------------------------------------------- the first half of a start */
+
+static void remove_directory(void)
+{
+	if (access(DIRECTORY, F_OK) == 0)
+		(void) rmtree(DIRECTORY, true);
+}
+
+static void make_directory(const List *settings)
+{
+	StringInfo text = makeStringInfo();
+	DIR *data = AllocateDir(".");
+	ListCell *cell;
+
+	remove_directory();
+	if (MakePGDirectory(DIRECTORY) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(), errmsg("could not create directory \"%s\": %m", DIRECTORY)));
+	foreach (cell, settings)
+	{
+		const char *name = setting_name(lfirst(cell));
+
+		if (pg_strcasecmp(name, "data_directory") != 0 && pg_strcasecmp(name, "config_file") != 0)
+			appendStringInfoString(text, files_format_setting(name, strchr(lfirst(cell), '=') + 1));
+	}
+	files_write(DIRECTORY "/postgresql.conf", text->data);
+	files_write(DIRECTORY "/" PG_AUTOCONF_FILENAME, "");
+	for (struct dirent *entry; (entry = ReadDir(data, ".")) != NULL;)
+		if (strncmp(entry->d_name, "postmaster.", strlen("postmaster.")) != 0 &&
+			strcmp(entry->d_name, DIRECTORY) != 0 &&
+			symlink(psprintf("../%s", entry->d_name), psprintf(DIRECTORY "/%s", entry->d_name)) != 0 &&
+			errno != EEXIST)
+			ereport(ERROR, (errcode_for_file_access(),
+							errmsg("could not create a symbolic link in \"%s\": %m", DIRECTORY)));
+	(void) FreeDir(data);
+}
+
+/* Returns the size of the shared memory, in megabytes. */
+static long run_postmaster(void)
+{
+	StringInfo messages = makeStringInfo();
+	bool is_loaded = false;
+	const char *last = "";
+	FILE *pipe;
+
+	if (setenv(TRIAL, my_exec_path, 1) != 0 || (pipe = OpenPipeStream(COMMAND, "r")) == NULL)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not execute \"%s\": %m", my_exec_path)));
+	for (char *line; (line = pg_get_line(pipe, NULL)) != NULL; last = line)
+	{
+		(void) pg_strip_crlf(line);
+		if (strcmp(line, LOADED) == 0)
+			is_loaded = true;
+		else
+			appendStringInfo(messages, " %s", line);
+	}
+	if (ClosePipeStream(pipe) != 0)
+		ereport(ERROR, (errmsg("the server would not start:%s", messages->data)));
+	if (!is_loaded)
+		ereport(ERROR, (errmsg("the server would start without paxoskv in shared_preload_libraries")));
+	return strtol(last, NULL, 10);
+}
+
+/* ---------------------------------------------------------------- the rest of a start, and logins */
+
+/* Returns 0 if the kernel does not report that figure. */
+static long read_memory_figure(const char *name)
+{
+	FILE *file = AllocateFile("/proc/meminfo", "r");
+	long figure = 0;
+
+	for (char *line; file != NULL && (line = pg_get_line(file, NULL)) != NULL;)
+		if (strncmp(line, name, strlen(name)) == 0)
+			figure = strtol(line + strlen(name), NULL, 10);
+	if (file != NULL)
+		(void) FreeFile(file);
+	return figure;
+}
+
+static void check_memory(const List *settings, long megabytes)
+{
+	bool needs_huge_pages = is_on(settings, "huge_pages");
+	long available = read_memory_figure(needs_huge_pages ? "Hugetlb:" : "MemTotal:") / 1024;
+
+	if (megabytes > available)
+		ereport(ERROR, (errmsg("the server would need %ld MB of shared memory, but the machine has %ld MB%s",
+							   megabytes, available, needs_huge_pages ? " of huge pages" : "")));
+}
+
+static long count_rows(const char *from)
+{
+	if (SPI_execute(psprintf("SELECT FROM pg_catalog.%s", from), true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not read %s", from);
+	return (long) SPI_processed;
+}
+
+static void check_minimum(const List *settings, const char *name, const char *otherwise, long needed)
+{
+	int value;
+
+	if (parse_int(value_of(settings, name, otherwise), &value, 0, NULL) && value < needed)
+		ereport(ERROR, (errmsg("the server needs %s to be at least %ld", name, needed)));
+}
+
+/* Physical mode raises the first three by itself. */
+static void check_existing_objects(const List *settings)
+{
+	const char *level = value_of(settings, "wal_level", "replica");
+	const char *origins = "max_active_replication_origins";
+
+	if (GetConfigOption(origins, true, false) == NULL)
+		origins = "max_replication_slots";
+	SPI_connect();
+	if (!paxoskv_physical)
+	{
+		check_minimum(settings, "max_replication_slots", "10", count_rows("pg_replication_slots"));
+		check_minimum(settings, "max_prepared_transactions", "0", count_rows("pg_prepared_xacts"));
+		if (pg_strcasecmp(level, "minimal") == 0 && count_rows("pg_replication_slots") > 0)
+			ereport(ERROR,
+					(errmsg("the server needs a higher wal_level, because it has a replication slot")));
+	}
+	check_minimum(settings, origins, "10", count_rows("pg_replication_origin_status"));
+	check_minimum(settings, "max_worker_processes", "8", Min(max_worker_processes, workers_slots_needed()));
+	if (pg_strcasecmp(level, "logical") != 0 &&
+		count_rows("pg_replication_slots WHERE plugin IS NOT NULL") > 0)
+		ereport(ERROR,
+				(errmsg("the server needs wal_level to be \"logical\", because it has a logical slot")));
+	SPI_finish();
+}
+
+static void check_log_directory(const List *settings)
+{
+	const char *directory = value_of(settings, "log_directory", "log");
+	pg_time_t now = time(NULL);
+	char path[MAXPGPATH] = "";
+
+	if (!is_on(settings, "logging_collector"))
+		return;
+	(void) MakePGDirectory(directory);
+	(void) pg_strftime(path, sizeof(path),
+					   psprintf("%s/%s", directory, value_of(settings, "log_filename", "log")),
+					   pg_localtime(&now, log_timezone));
+	get_parent_directory(path);
+	if (access(path, W_OK) != 0)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not write to directory \"%s\": %m", path)));
+}
+
+/* No session could begin if one of these failed to load.  This worker is short-lived, so it can try that itself. */
+static void check_libraries(const List *settings, const char *name, const char *directory)
+{
+	List *libraries;
+	ListCell *cell;
+
+	if (!SplitDirectoriesString(pstrdup(value_of(settings, name, "")), ',', &libraries))
+		ereport(ERROR, (errmsg("invalid list syntax in parameter \"%s\"", name)));
+	foreach (cell, libraries)
+		load_file(psprintf("%s%s", first_dir_separator(lfirst(cell)) == NULL ? directory : "",
+						   (char *) lfirst(cell)),
+				  directory[0] != '\0');
+}
+
+void trial_check_settings(const List *shared)
+{
+	const List *settings = list_settings(shared);
+
+	PG_TRY();
+	{
+		make_directory(settings);
+		check_memory(settings, run_postmaster());
+	}
+	PG_FINALLY();
+	{
+		remove_directory();
+	}
+	PG_END_TRY();
+	check_existing_objects(settings);
+	check_log_directory(settings);
+	check_libraries(settings, "session_preload_libraries", "");
+	check_libraries(settings, "local_preload_libraries", "$libdir/plugins/");
+}

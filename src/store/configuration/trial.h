@@ -1,0 +1,12 @@
+/*
+ * trial.h - lets the library recognize that a trial of the shared settings has loaded it.
+ */
+#ifndef PAXOSKV_CONFIGURATION_TRIAL_H
+#define PAXOSKV_CONFIGURATION_TRIAL_H
+
+#include "postgres.h"
+
+/* For _PG_init().  If this returns true, it has reported that paxoskv is loaded, and the library must do nothing else. */
+extern bool trial_begin(void);
+
+#endif /* PAXOSKV_CONFIGURATION_TRIAL_H */

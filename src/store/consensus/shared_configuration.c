@@ -1,0 +1,116 @@
+/*
+ * shared_configuration.c - the consensus worker's part in the shared configuration: it launches the worker that applies that, passes on what
+ * the nodes have to tell each other, and carries out an order to restart.
+ *
+ * A standby does not apply the log, so it learns from the other nodes' State messages that its tables will have a new version.
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "access/xlog.h"
+#include "access/xlogrecovery.h"
+#include "postmaster/postmaster.h"
+#include "storage/fd.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
+
+#include "base/physical_files.h"
+#include "store/consensus/consensus.h"
+#include "store/shared/restart.h"
+#include "store/shared/settings.h"
+#include "store/shared/workers.h"
+
+#define RETRY_MIN_MS 1000
+#define RETRY_MAX_MS 60000
+/* A shutdown waits for the archive command and for logical WAL senders, which can hang. */
+#define SHUTDOWN_LIMIT_S 300
+
+void shared_configuration_describe(const ConsensusWorker *consensus, struct configuration_report *report)
+{
+	ConfigurationBoard board = configuration_board_read();
+
+	report->slot = board.slot;
+	report->version = board.version;
+	report->checked = board.checked;
+	report->started_at = PgStartTime;
+	report->port = (uint32) PostPortNumber;
+	strlcpy(report->refusal, board.refusal, sizeof(report->refusal));
+	strlcpy(report->problem, board.problem, sizeof(report->problem));
+	if (board.overrides_rules)
+		own_configuration_add_name(report->overridden, "pg_hba.conf");
+	/* If the promotion for which it was restarted does not come, another restart lets it accept connections again. */
+	if (paxoskv_physical && !EnableHotStandby && RecoveryInProgress())
+	{
+		own_configuration_add_name(report->pending, "hot_standby");
+		report->only_lowers = false;
+	}
+	if (consensus->now_ms < board.order_until_ms)
+		report->order = board.order;
+}
+
+/* The order names one run of the server, so it cannot take effect twice. */
+static void follow_order(struct restart_order order)
+{
+	static bool has_followed = false;
+	int file;
+
+	if (has_followed || order.node_id != (uint32) paxoskv_node_id || order.started_at != PgStartTime)
+		return;
+	has_followed = true;
+	if (order.lowers && paxoskv_physical &&
+		(file = BasicOpenFile(LOWER_SIGNAL_FILE, O_WRONLY | O_CREAT)) >= 0)
+		(void) close(file);
+	ereport(LOG, (errmsg("paxoskv is restarting the server at an administrator's request")));
+	restart_request(SIGINT, SHUTDOWN_LIMIT_S);
+}
+
+void shared_configuration_heard(const struct configuration_report *report)
+{
+	if (report->slot != 0)
+		configuration_board_note(report->slot, false);
+	follow_order(report->order);
+}
+
+/* A node that is about to be cloned may have another system's tables, or none. */
+static bool has_tables(void)
+{
+	if (RecoveryInProgress())
+		return HotStandbyActive() &&
+			   (pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_STREAMS) != 0;
+	return paxos_shared->report.database == DATABASE_READY &&
+		   pg_atomic_read_u32(&paxos_shared->backup.lacks_state) == 0;
+}
+
+/* The handle of a worker that has published its results may not show yet that it has exited, but it no longer touches any file. */
+void shared_configuration_step(const ConsensusWorker *consensus)
+{
+	static BackgroundWorkerHandle *worker = NULL;
+	static uint64 launched_for = 0;
+	static uint64 pause_ms = 0;
+	static uint64 retry_ms = 0;
+	ConfigurationBoard board = configuration_board_read();
+	MemoryContext caller;
+	pid_t pid;
+
+	if (consensus->now_ms < board.order_until_ms)
+		follow_order(board.order);
+	if (board.n_done == board.n_wanted || (board.n_wanted == launched_for && consensus->now_ms < retry_ms) ||
+		!has_tables() || ending_is_asked())
+		return;
+	if (worker != NULL && board.n_done < launched_for && GetBackgroundWorkerPid(worker, &pid) != BGWH_STOPPED)
+		return;
+	pause_ms = board.n_wanted == launched_for ? Min(2 * pause_ms, RETRY_MAX_MS) : RETRY_MIN_MS;
+	retry_ms = consensus->now_ms + pause_ms;
+	launched_for = board.n_wanted;
+	if (worker != NULL)
+		pfree(worker);
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	worker = worker_launch_job(CONFIGURATION_WORKER, 0);
+	MemoryContextSwitchTo(caller);
+	if (worker == NULL)
+		ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+					  errmsg("paxoskv could not start the configuration worker"), errhint_worker_slots()));
+}

@@ -1,0 +1,156 @@
+# The settings and login rules that all nodes share, and "paxosctl restart", in a cluster of keys (CF1 to CF6).
+
+use strict;
+use warnings;
+
+use PaxosKV::Cluster;
+use PaxosKV::Ctl;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Cluster->new(nodes => 3, secret => 1);
+$cluster->wait_for_leader;
+my $ctl = PaxosKV::Ctl->new($cluster, 2, 1, 3);
+my $superuser = getpwuid $<;
+
+sub ctl { my ($status, $out, $err) = $ctl->run(@_); return "$status $out$err"; }
+sub everywhere { my ($sql) = @_; return join ' ', map { $cluster->query($_, $sql) } $cluster->up_ids; }
+sub file { my ($id, $name) = @_; return $cluster->node($id)->data_dir . "/$name"; }
+sub version { return $cluster->query(1, 'SELECT max(version) FROM paxoskv.shared_configuration'); }
+sub await_value { my ($id, $sql, $value) = @_; return $cluster->wait_for("$sql to be $value", sub { $cluster->try($id, $sql)->{out} eq $value }); }
+sub reload { return $cluster->query($_[0], 'SELECT pg_reload_conf()'); }
+
+subtest 'settings' => sub {
+	my $text = q{it's a \\ "b", {c} = #d};
+	like(ctl(qw(settings set Work_Mem 9MB log_min_duration_statement=-1 app.motto), $text), qr/^0 .* version 1\.\n$/, 'one command sets several');
+	is(everywhere('SHOW work_mem'), '9MB 9MB 9MB', '... on all nodes, by the time that it returns');
+	is($cluster->query(3, 'SHOW app.motto'), $text, '... and a value stays text');
+	like(ctl(qw(settings set work_mem 9MB)), qr/^0 .* version 1\./, 'repeating it makes no new version');
+
+	$cluster->query(3, "ALTER SYSTEM SET work_mem = '2MB'");
+	reload(3);
+	await_value(3, 'SHOW work_mem', '2MB');
+	like(ctl(qw(settings set work_mem 10MB)), qr/Node 3 overrides work_mem/, 'an override is reported');
+	is(everywhere('SHOW work_mem'), '10MB 10MB 2MB', '... and takes precedence');
+	is(ctl(qw(-At settings work_mem)), "0 work_mem|10MB|3|\n", '... and is listed');
+	$cluster->query(3, 'ALTER SYSTEM RESET work_mem');
+	like(ctl(qw(settings reset work_mem)), qr/^0 /, 'a reset');
+	is(everywhere('SHOW work_mem'), '4MB 4MB 4MB', '... restores the nodes\' own values');
+	like(ctl(qw(settings reset work_mem)), qr/^2 .*not a shared setting/, '... once');
+
+	like(ctl(qw(-At config-history)), qr/^2\|.*\|$superuser\|-work_mem=9MB; \+work_mem=10MB$/m, 'the history shows each change');
+	like(ctl(qw(config-restore 2)), qr/^0 .* version 4\./, 'an earlier version can be restored');
+	is(everywhere('SHOW work_mem'), '10MB 10MB 10MB', '... on all nodes');
+};
+
+subtest 'refusals' => sub {
+	my $before = version();
+	$cluster->query(3, $_) for 'ALTER SYSTEM SET superuser_reserved_connections = 8', q{ALTER ROLE CURRENT_USER PASSWORD 'unknown to sudo'};
+	for (
+		[ [qw(settings set wrok_mem 1MB)], qr/unrecognized configuration parameter/ ],
+		[ [qw(settings set work_mem much)], qr/invalid value/ ],
+		[ [ qw(settings set application_name), "a\nb" ], qr/line breaks/ ],
+		[ [qw(settings set port 1)], qr/cannot be shared/ ],
+		[ [qw(settings set archive_command true)], qr/cannot be shared/ ],
+		[ [qw(settings set logging_collector on log_filename %Y/log)], qr/could not write to directory/ ],
+		[ [qw(settings set paxoskv.node_id 1)], qr/cannot be shared/ ],
+		[ [qw(settings set include_dir.x/ a)], qr/unrecognized/ ],
+		[ [ qw(settings set shared_preload_libraries), '' ], qr/would start without paxoskv/ ],
+		[ [ qw(settings set shared_preload_libraries), 'paxoskv, absent' ], qr/would not start.*absent/ ],
+		[ [qw(settings set session_preload_libraries absent)], qr/absent/ ],
+		[ [qw(settings set max_connections 7)], qr/On node 3, the server would not start.*superuser_reserved_connections/ ],
+		[ [qw(settings set shared_buffers 4TB)], qr/MB of shared memory/ ],
+		[ [qw(settings set max_worker_processes 2)], qr/max_worker_processes to be at least/ ],
+		[ [qw(settings set paxoskv.heartbeat_interval 1min)], qr/at most half/ ],
+		[ [ qw(rules add), 'host all all 10.0.0.0/8 sesame' ], qr/invalid authentication method "sesame"/ ],
+		[ [ qw(rules add), 'host all all 10.0.0.0/8 trust \\' ], qr/invalid rule/ ],
+		[ [ qw(rules add), 'local all all reject' ], qr/would lock out role "$superuser".*Unix-domain socket/ ],
+		[ [ qw(rules add), 'local all all scram-sha-256' ], qr/would lock out role/ ],
+		[ [ qw(rules remove 5) ], qr/no such shared rule/ ],
+		[ [qw(config-restore 99)], qr/no version 99/ ])
+	{
+		my ($words, $reason) = @$_;
+		like(ctl(@$words), qr/^2 .*$reason/s, join ' ', map { s/\n/ /r } @$words);
+	}
+	is(version(), $before, 'none of them has made a version');
+	$cluster->query(3, 'ALTER SYSTEM RESET superuser_reserved_connections');
+};
+
+subtest 'only superusers' => sub {
+	$cluster->query(
+		1, q{CREATE ROLE admin IN ROLE paxoskv_admin; CREATE ROLE writer IN ROLE paxoskv_writer;
+		GRANT EXECUTE ON FUNCTION paxoskv.configure, paxoskv.restart_node TO admin});
+	is($cluster->try(1, "SET ROLE admin; SELECT $_")->{state}, '42501', "an administrator of keys cannot call $_")
+		for q{paxoskv.configure('{}', '{}', 4)}, 'paxoskv.restart_node(1, now(), false)', q{paxos_put('configuration/9', '', 'paxoskv:cluster')};
+	my $key = sprintf 'configuration/%020d', 1;
+	is($cluster->try(1, "SET ROLE writer; SELECT $_")->{state}, '42501', "other roles cannot read it with $_")
+		for "paxos_get('$key', 'paxoskv:cluster')", "paxos_prefix('', partition => 'paxoskv:cluster')",
+		qq{paxos_txn('[]', '[{"op": "get", "partition": "paxoskv:cluster", "key": "$key"}]', '[]')};
+	my $count = "SELECT count(*) FROM paxoskv.kv WHERE key = '$key'";
+	is($cluster->query(1, $count) . $cluster->query(1, "SET ROLE writer; $count"), '10', '... nor in the table');
+};
+
+subtest 'rules' => sub {
+	$cluster->query($_, 'CREATE ROLE guest LOGIN') for $cluster->ids;
+	my $admits = sub { join '', map { $cluster->node($_)->psql('postgres', 'SELECT', extra_params => [qw(-U guest)]) == 0 ? 'y' : 'n' } $cluster->ids };
+	is($admits->(), 'yyy', 'the nodes\' own files admit a role');
+	like(ctl(qw(rules add), 'local all guest reject'), qr/^0 /, 'a shared rule');
+	is($admits->(), 'nnn', '... comes first');
+	like(ctl(qw(rules add), 'local postgres guest trust', 1), qr/^0 /, 'another one at a position');
+	is(ctl(qw(-At rules)), "0 1|local postgres guest trust\n2|local all guest reject\n", '... is listed there');
+	like(ctl(qw(rules remove), 'local  postgres  guest trust'), qr/^0 /, 'it can be removed by its text');
+
+	my $rules = slurp_file(file(2, 'pg_hba.conf'));
+	PaxosKV::Cluster::write_lines(file(2, 'pg_hba.conf'), 'local all guest trust', $rules);
+	reload(2);
+	await_value(1, 'SELECT overridden FROM paxoskv.stat_configuration WHERE node_id = 2', 'pg_hba.conf');
+	is($admits->(), 'nyn', 'a node can put a rule of its own first, which shows');
+
+	PaxosKV::Cluster::write_lines(file(2, $_), grep { !/shared by paxoskv|paxoskv_shared|guest/ } split /\n/, slurp_file(file(2, $_)))
+		for 'pg_hba.conf', 'postgresql.conf';
+	reload(2);
+	ok($cluster->wait_for('the repair', sub { $admits->() eq 'nnn' && $cluster->query(2, 'SHOW work_mem') eq '10MB' && slurp_file(file(2, 'postgresql.conf')) =~ /paxoskv_shared/ }),
+		'files that were overwritten are repaired');
+
+	my ($status) = $ctl->run_with("\xEF\xBB\xBF# all rules\r\nlocal all guest \\\r\n  trust # for now\r\n\r\n", qw(rules set -));
+	is($status . $admits->(), '0yyy', 'a file replaces all of them');
+};
+
+subtest 'a node that was down' => sub {
+	$cluster->stop(3);
+	like(ctl(qw(settings set work_mem 11MB)), qr/^0 .*Node 3 has not applied it yet: it does not answer/s, 'is named');
+	$cluster->start(3);
+	ok(await_value(3, 'SHOW work_mem', '11MB'), '... and catches up');
+
+	$cluster->stop(3);
+	append_to_file(file(3, 'postgresql.auto.conf'), "superuser_reserved_connections = 9\n");
+	like(ctl(qw(settings set max_connections 9)), qr/^0 /, 'the others accept what would keep it from starting');
+	$cluster->start(3);
+	ok(await_value(1, q{SELECT count(*) FROM paxos_health() WHERE problem ~ 'Node 3 has not applied.*would not start'}, 1), '... which it then refuses');
+	like(ctl(qw(settings reset max_connections)), qr/^0 /, '... until that is undone');
+	await_value(1, 'SELECT count(problem) FROM paxoskv.stat_configuration', 0);
+	$cluster->query(3, 'ALTER SYSTEM RESET superuser_reserved_connections');
+	reload(3);
+};
+
+subtest 'restarts' => sub {
+	like(ctl(qw(settings set shared_buffers 3MB)), qr/Run "paxosctl restart" to apply shared_buffers/, 'a setting can need a restart');
+	my @pids = map { ($cluster->node($_)->pid_file)[0] } $cluster->ids;
+	my $leader = $cluster->wait_for_leader;
+	$cluster->query(3, 'ALTER SYSTEM SET max_connections = 2');
+	like(ctl('restart'), qr/^2 (?!.*restarting).*On node 3, the server would not start/s, 'a node that would stay down prevents the restart');
+	$cluster->query(3, 'ALTER SYSTEM RESET max_connections');
+	$cluster->expect_refusals;
+	like(ctl('restart'), qr/^0 All nodes run.*(restarting node \d\n.*){2}restarting node $leader\n$/s, 'the leader restarts last');
+	is(everywhere('SHOW shared_buffers'), '3MB 3MB 3MB', '... and all have the setting');
+	is_deeply([ map { ($cluster->node($_)->pid_file)[0] } $cluster->ids ], \@pids, '... under the same process IDs');
+	unlike(ctl('restart'), qr/restarting/, 'a second run has nothing to do');
+	is(join('', sort map { (PaxosKV::Ctl->new($cluster, $_)->run(qw(ready primary)))[0] } $cluster->ids), '011', '"ready primary" holds for the leader');
+};
+
+subtest 'a new node' => sub {
+	$cluster->query(1, "SELECT paxos_add_node(4, '" . $cluster->new_server(4) . "')");
+	ok(await_value(4, 'SHOW work_mem', '11MB'), 'gets the settings from the cluster');
+};
+
+done_testing();

@@ -1,0 +1,49 @@
+# The shared configuration in physical mode, and "paxosctl restart" there (CF1 to CF6).
+
+use strict;
+use warnings;
+
+use PaxosKV::Ctl;
+use PaxosKV::Physical;
+use PaxosKV::Wire qw(query);
+use Test::More;
+
+my $cluster = PaxosKV::Physical->new(database => 'shop');
+my $primary = $cluster->settle;
+
+sub ctl { my ($ids, @words) = @_; my ($status, $out, $err) = PaxosKV::Ctl->new($cluster, @$ids)->run(qw(-d postgres), @words); return "$status $out$err"; }
+sub everywhere { my ($sql) = @_; return join ' ', map { $cluster->query($_, $sql) } $cluster->ids; }
+my @all = ($cluster->standbys, $primary);
+
+like(ctl(\@all, qw(settings set work_mem 9MB fsync off)), qr/^0 .*Node 1 overrides fsync/s, 'the command finds the primary among its hosts');
+is(everywhere('SHOW work_mem'), '9MB 9MB 9MB', '... and the standbys apply the change');
+like(ctl([ $all[0] ], qw(settings reset fsync)), qr/^2 .*is a standby/, 'a standby without credentials refers to the primary');
+like(ctl(\@all, qw(rules add), 'host shop all all reject', 1), qr/^2 .*would lock out the nodes' relay role.*"shop"/s, 'a rule cannot lock out the nodes');
+like(ctl(\@all, qw(rules add), 'host all all 192.0.2.0/24 reject', 1), qr/^0 /, '... but can reject other addresses');
+
+$cluster->stop($all[0]);
+like(ctl([$primary], qw(settings set work_mem 10MB)), qr/^0 /, 'a change needs no more than a majority');
+like(ctl([$primary], qw(-T 5 restart --all)), qr/^2 .*too few other voters/s, 'a restart that would cost the majority is refused');
+$cluster->permit_replacing($all[0]);
+$cluster->start($all[0]);
+ok($cluster->wait_for('the setting', sub { $cluster->try($all[0], 'SHOW work_mem')->{out} eq '10MB' }), 'a node applies it after its clone');
+$cluster->settle;
+
+for my $connections (120, 30)
+{
+	like(ctl(\@all, qw(settings set max_connections), $connections), qr/^0 .*to apply max_connections/s, "max_connections = $connections awaits a restart");
+	$primary = $cluster->settle;
+	like(my $said = ctl([$primary], 'restart'), qr/^0 All nodes run.*moving the primary from node $primary/s, '... which one command does');
+	is(everywhere('SHOW max_connections'), join(' ', ($connections) x 3), '... on all nodes');
+	is($said =~ /with the lower settings/ ? 'lower' : 'higher', $connections == 30 ? 'lower' : 'higher', '... in the right way');
+}
+
+$primary = $cluster->settle;
+my @sessions = map { PaxosKV::Wire->new($cluster->node($_), user => 'app', database => 'shop') } $cluster->standbys;
+$_->ask(query(q{SET work_mem = '3MB'})) for @sessions;
+$cluster->query($primary, $_) for 'ALTER SYSTEM SET max_files_per_process = 900', 'SELECT pg_reload_conf()';
+$cluster->wait_for('the reload', sub { $cluster->query($primary, 'SELECT count(pending_restart) FROM paxoskv.stat_configuration', database => 'postgres') });
+like(ctl(\@all, 'restart'), qr/^0 (?!.*restarting node).*moving the primary/s, 'a local change restarts only its node');
+is($_->ask(query('INSERT INTO t VALUES (1) RETURNING current_setting($$work_mem$$)'))->{values}[0], '3MB', '... and sessions on the others go on') for @sessions;
+
+done_testing();
