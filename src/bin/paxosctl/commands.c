@@ -245,9 +245,13 @@ const struct command commands[] = {
 	 "The exit status is 0 if the node is ready and has the given role, 1 if not, and 2 if\n"
 	 "it does not answer. A leader counts as the primary. Any role that can log in will do.",
 	 run_ready},
-	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show the status of each node listed in --host",
-	 "If a schema is replicated, primary_id, replay_lag and replay_error are shown too.\n"
-	 "In a sharded store, so are each node's shard and, below a table, the other shards.",
+	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show each node's host, role and progress",
+	 "The nodes in --host describe themselves, and the other members as they see them.\n"
+	 "pending_restart names the settings that wait for a restart. In a sharded store,\n"
+	 "each node's shard is shown too and, below the table, the other shards.\n"
+	 "\n"
+	 "--json, --csv, --no-align, --tuples-only and --long print columns of paxos_status()\n"
+	 "instead, and only for the hosts that answer.",
 	 run_status},
 	{"nodes", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "list the cluster's nodes, as seen by one node",
 	 NULL, run_nodes},
@@ -278,13 +282,104 @@ const struct command commands[] = {
 	 run_members_history},
 	{"zones", "", 0, 0, 0, COMPLETE_NOTHING, "show whether the cluster survives the loss of each zone", NULL,
 	 run_zones},
+	{"transfer-primary", "NODE-ID", 1, 1, 0, COMPLETE_NODES,
+	 "make another node the primary and print its term",
+	 "Open transactions get three times paxoskv.commit_timeout to finish. Sessions move to\n"
+	 "the new primary, except for those that the view paxoskv.pinned_sessions lists.",
+	 run_transfer_primary},
+	{"log", "[SLOT]", 0, 1,
+	 ONE(OPTION_LIMIT) | ONE(OPTION_LONG) | ONE(OPTION_ARCHIVE) | ONE(OPTION_ROW) | PARTS, COMPLETE_NOTHING,
+	 "show the last 20 log entries, or those starting at SLOT",
+	 "With --archive, lists the first 100 archived changes from SLOT on, with their time\n"
+	 "and role. --partition, --prefix, --table and --row then select among them:\n"
+	 "\n"
+	 "    paxosctl log --archive /backups --table orders --row 17",
+	 run_log},
+	{"trim", "", 0, 0, 0, COMPLETE_NOTHING, "trim one node's log and print its new first slot", NULL,
+	 run_trim},
+	{"backup", "FILE [SHARD=ADDRESSES...]", 1, WORDS_MAX,
+	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST) |
+		 ONE(OPTION_THIS_SHARD) | ONE(OPTION_RESTORE) | ONE(OPTION_SKIP_FAILED_DDL),
+	 COMPLETE_NOTHING, "write everything that is replicated to a file, as of one revision",
+	 "The role must be a member of paxoskv_backup or have the REPLICATION attribute.\n"
+	 "FILE gets its name only once it is complete, and replaces any existing file.\n"
+	 "\"-\" is standard output.\n"
+	 "\n"
+	 "In a sharded store, FILE gets all shards, with no partial transaction or move.\n"
+	 "paxosctl connects to each of them with the same credentials. SHARD=ADDRESSES\n"
+	 "overrides the addresses that the store lists, for example to bypass a pooler.\n"
+	 "\n"
+	 "--verify and --list read FILE instead. Their exit status is 1 if it is damaged or\n"
+	 "cannot be read. --verify --restore also restores FILE, or an archive's directory,\n"
+	 "into a temporary server in $TMPDIR, and compares the schema and the rows.",
+	 run_backup},
+	{"restore", "FILE [SHARD=ADDRESSES...] | DIRECTORY | --cancel", 0, WORDS_MAX,
+	 ONE(OPTION_TO_REVISION) | ONE(OPTION_TO_TIME) | ONE(OPTION_DRY_RUN) | ONE(OPTION_CANCEL) | PARTS |
+		 ONE(OPTION_INTO) | ONE(OPTION_SHARD) | ONE(OPTION_SKIP_FAILED_DDL),
+	 COMPLETE_NOTHING, "load a backup, or an archive up to some point, into an empty cluster",
+	 "Run this as a superuser. Files are verified before the cluster is changed; a pipe\n"
+	 "(\"-\") is verified as it is loaded. The cluster refuses clients until a majority\n"
+	 "of its nodes has the data. An interrupted restore can be run again on the same node.\n"
+	 "\n"
+	 "The backup of a sharded store needs an empty cluster for each shard. Give their\n"
+	 "addresses instead of --host. --shard restores one lost shard alone, into --host:\n"
+	 "\n"
+	 "    paxosctl restore store.pxb a=new1,new2,new3 b=new4,new5,new6\n"
+	 "    paxosctl -h new4 restore store.pxb --shard b\n"
+	 "\n"
+	 "--to-time stops before the first write that was submitted after TIME, by the clock\n"
+	 "of the node that received it.\n"
+	 "\n"
+	 "--partition and --prefix, or --table, instead put back only those keys or rows, in a\n"
+	 "cluster that is in use. What was added to them since is deleted. This runs a\n"
+	 "temporary server on this machine, in $TMPDIR.",
+	 run_restore},
+	{"archive", "DIRECTORY", 1, 1,
+	 ONE(OPTION_NAME) | ONE(OPTION_RETAIN) | ONE(OPTION_BACKUP_EVERY) | ONE(OPTION_FAST), COMPLETE_NOTHING,
+	 "keep copying the log and regular base backups to a directory",
+	 "Runs until Ctrl-C or SIGTERM, and resumes where it stopped. List all nodes in --host,\n"
+	 "so that it survives the loss of one. The role needs the same privileges as for\n"
+	 "\"backup\". Each directory needs a --name of its own.\n"
+	 "\n"
+	 "In a sharded store, this archives only the shard of --host. The archives of several\n"
+	 "shards have no common point in time, so also use \"backup\", which covers them all.\n"
+	 "\n"
+	 "Files named *.pxb and *.pxl never change, so they can be copied off site at any time.",
+	 run_archive},
+	{"drop-archive", "NAME", 1, 1, 0, COMPLETE_NOTHING,
+	 "stop keeping the log for an archive that is no longer written",
+	 "Stop its archiver first. The archive's files are not touched.", run_drop_archive},
+	{"transfer-leader", "[NODE-ID]", 0, 1, 0, COMPLETE_NODES, "transfer leadership and print the new leader",
+	 NULL, run_transfer_leader},
 	{"write-quorum", "[SIZE | majority]", 0, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
 	 "show the quorum sizes, or set how many voters must store a write",
 	 "With a write quorum of W, an election needs all but W - 1 voters, and the loss of W\n"
 	 "disks can lose acknowledged writes.",
 	 run_write_quorum},
-	{"transfer-leader", "[NODE-ID]", 0, 1, 0, COMPLETE_NODES, "transfer leadership and print the new leader",
-	 NULL, run_transfer_leader},
+	{"verify", "", 0, 0, 0, COMPLETE_NOTHING,
+	 "recompute the state hash on every node and compare the results",
+	 "The exit status is 1 if a node has diverged, and 3 if a node could not be verified.", run_verify},
+	{"resync", "", 0, 0, 0, COMPLETE_NOTHING, "replace one node's data with a snapshot from another node",
+	 "Use this on a node that has diverged. Follow the HINT of that node's error first:\n"
+	 "the node may hold the only copy of acknowledged writes.",
+	 run_resync},
+	{"clone", "DIRECTORY [ADDRESS]", 1, 2,
+	 ONE(OPTION_START_COMMAND) | ONE(OPTION_DISCARD_OLD) | ONE(OPTION_VERIFY), COMPLETE_NOTHING,
+	 "seed or repair the local node with a physical copy of a member",
+	 "Run this on the node's machine as the server's user, and connect as a superuser.\n"
+	 "DIRECTORY has the node's postgresql.conf. The first healthy member in --host is\n"
+	 "copied with pg_basebackup. The command then restarts the node with the copy, and\n"
+	 "waits until it has caught up. If it is interrupted, run it again.\n"
+	 "\n"
+	 "The node keeps its log and configuration. All its databases are replaced; the old\n"
+	 "files are kept in the data directory unless --discard-old is given.\n"
+	 "\n"
+	 "For an empty server with paxoskv.join, give the ADDRESS as for \"members add\":\n"
+	 "\n"
+	 "    paxosctl -h db2 clone /etc/postgresql/15/main db4:7432",
+	 run_clone},
+	{"snapshots", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING,
+	 "show the snapshots that a node is sending or receiving", NULL, run_snapshots},
 	{"shards", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "list the shards of the store, and their state",
 	 NULL, run_shards},
 	{"shards add", "NAME ADDRESSES", 2, 2, ONE(OPTION_FORCE), COMPLETE_NOTHING,
@@ -338,97 +433,6 @@ const struct command commands[] = {
 	 "Each node keeps its copy as ordinary tables, which diverge from then on. Point the\n"
 	 "application at the primary first.",
 	 run_stop_replicating},
-	{"transfer-primary", "NODE-ID", 1, 1, 0, COMPLETE_NODES,
-	 "make another node the primary and print its term",
-	 "Open transactions get three times paxoskv.commit_timeout to finish. Sessions move to\n"
-	 "the new primary, except for those that the view paxoskv.pinned_sessions lists.",
-	 run_transfer_primary},
-	{"backup", "FILE [SHARD=ADDRESSES...]", 1, WORDS_MAX,
-	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST) |
-		 ONE(OPTION_THIS_SHARD) | ONE(OPTION_RESTORE) | ONE(OPTION_SKIP_FAILED_DDL),
-	 COMPLETE_NOTHING, "write everything that is replicated to a file, as of one revision",
-	 "The role must be a member of paxoskv_backup or have the REPLICATION attribute.\n"
-	 "FILE gets its name only once it is complete, and replaces any existing file.\n"
-	 "\"-\" is standard output.\n"
-	 "\n"
-	 "In a sharded store, FILE gets all shards, with no partial transaction or move.\n"
-	 "paxosctl connects to each of them with the same credentials. SHARD=ADDRESSES\n"
-	 "overrides the addresses that the store lists, for example to bypass a pooler.\n"
-	 "\n"
-	 "--verify and --list read FILE instead. Their exit status is 1 if it is damaged or\n"
-	 "cannot be read. --verify --restore also restores FILE, or an archive's directory,\n"
-	 "into a temporary server in $TMPDIR, and compares the schema and the rows.",
-	 run_backup},
-	{"restore", "FILE [SHARD=ADDRESSES...] | DIRECTORY | --cancel", 0, WORDS_MAX,
-	 ONE(OPTION_TO_REVISION) | ONE(OPTION_TO_TIME) | ONE(OPTION_DRY_RUN) | ONE(OPTION_CANCEL) | PARTS |
-		 ONE(OPTION_INTO) | ONE(OPTION_SHARD) | ONE(OPTION_SKIP_FAILED_DDL),
-	 COMPLETE_NOTHING, "load a backup, or an archive up to some point, into an empty cluster",
-	 "Run this as a superuser. Files are verified before the cluster is changed; a pipe\n"
-	 "(\"-\") is verified as it is loaded. The cluster refuses clients until a majority\n"
-	 "of its nodes has the data. An interrupted restore can be run again on the same node.\n"
-	 "\n"
-	 "The backup of a sharded store needs an empty cluster for each shard. Give their\n"
-	 "addresses instead of --host. --shard restores one lost shard alone, into --host:\n"
-	 "\n"
-	 "    paxosctl restore store.pxb a=new1,new2,new3 b=new4,new5,new6\n"
-	 "    paxosctl -h new4 restore store.pxb --shard b\n"
-	 "\n"
-	 "--to-time stops before the first write that was submitted after TIME, by the clock\n"
-	 "of the node that received it.\n"
-	 "\n"
-	 "--partition and --prefix, or --table, instead put back only those keys or rows, in a\n"
-	 "cluster that is in use. What was added to them since is deleted. This runs a\n"
-	 "temporary server on this machine, in $TMPDIR.",
-	 run_restore},
-	{"archive", "DIRECTORY", 1, 1,
-	 ONE(OPTION_NAME) | ONE(OPTION_RETAIN) | ONE(OPTION_BACKUP_EVERY) | ONE(OPTION_FAST), COMPLETE_NOTHING,
-	 "keep copying the log and regular base backups to a directory",
-	 "Runs until Ctrl-C or SIGTERM, and resumes where it stopped. List all nodes in --host,\n"
-	 "so that it survives the loss of one. The role needs the same privileges as for\n"
-	 "\"backup\". Each directory needs a --name of its own.\n"
-	 "\n"
-	 "In a sharded store, this archives only the shard of --host. The archives of several\n"
-	 "shards have no common point in time, so also use \"backup\", which covers them all.\n"
-	 "\n"
-	 "Files named *.pxb and *.pxl never change, so they can be copied off site at any time.",
-	 run_archive},
-	{"drop-archive", "NAME", 1, 1, 0, COMPLETE_NOTHING,
-	 "stop keeping the log for an archive that is no longer written",
-	 "Stop its archiver first. The archive's files are not touched.", run_drop_archive},
-	{"log", "[SLOT]", 0, 1,
-	 ONE(OPTION_LIMIT) | ONE(OPTION_LONG) | ONE(OPTION_ARCHIVE) | ONE(OPTION_ROW) | PARTS, COMPLETE_NOTHING,
-	 "show the last 20 log entries, or those starting at SLOT",
-	 "With --archive, lists the first 100 archived changes from SLOT on, with their time\n"
-	 "and role. --partition, --prefix, --table and --row then select among them:\n"
-	 "\n"
-	 "    paxosctl log --archive /backups --table orders --row 17",
-	 run_log},
-	{"verify", "", 0, 0, 0, COMPLETE_NOTHING,
-	 "recompute the state hash on every node and compare the results",
-	 "The exit status is 1 if a node has diverged, and 3 if a node could not be verified.", run_verify},
-	{"trim", "", 0, 0, 0, COMPLETE_NOTHING, "trim one node's log and print its new first slot", NULL,
-	 run_trim},
-	{"resync", "", 0, 0, 0, COMPLETE_NOTHING, "replace one node's data with a snapshot from another node",
-	 "Use this on a node that has diverged. Follow the HINT of that node's error first:\n"
-	 "the node may hold the only copy of acknowledged writes.",
-	 run_resync},
-	{"clone", "DIRECTORY [ADDRESS]", 1, 2,
-	 ONE(OPTION_START_COMMAND) | ONE(OPTION_DISCARD_OLD) | ONE(OPTION_VERIFY), COMPLETE_NOTHING,
-	 "seed or repair the local node with a physical copy of a member",
-	 "Run this on the node's machine as the server's user, and connect as a superuser.\n"
-	 "DIRECTORY has the node's postgresql.conf. The first healthy member in --host is\n"
-	 "copied with pg_basebackup. The command then restarts the node with the copy, and\n"
-	 "waits until it has caught up. If it is interrupted, run it again.\n"
-	 "\n"
-	 "The node keeps its log and configuration. All its databases are replaced; the old\n"
-	 "files are kept in the data directory unless --discard-old is given.\n"
-	 "\n"
-	 "For an empty server with paxoskv.join, give the ADDRESS as for \"members add\":\n"
-	 "\n"
-	 "    paxosctl -h db2 clone /etc/postgresql/15/main db4:7432",
-	 run_clone},
-	{"snapshots", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING,
-	 "show the snapshots that a node is sending or receiving", NULL, run_snapshots},
 	{"help", "[COMMAND]", 0, 2, 0, COMPLETE_COMMANDS, "list the commands, or describe one", NULL, run_help},
 	{"completion", "bash | zsh", 1, 1, 0, COMPLETE_NOTHING, "print a tab completion script for the shell",
 	 "Unless a package has installed the script, add this to ~/.bashrc or ~/.zshrc:\n"

@@ -43,29 +43,39 @@ static void print_usage(const struct command *command)
 	printf("paxosctl %s%s%s", command->name, command->arguments[0] != '\0' ? " " : "", command->arguments);
 }
 
-/* Each group extends to the next one in the table of commands. */
-static void print_heading_before(const char *command)
-{
-	static const struct
-	{
-		const char *first_command;
-		const char *title;
-	} groups[] = {{"init", "Setup"},
-				  {"settings", "Configuration"},
-				  {"get", "Keys"},
-				  {"lock", "Locks and leases"},
-				  {"grant", "Privileges and quotas"},
-				  {"ui", "Monitoring"},
-				  {"members", "Membership"},
-				  {"shards", "Shards"},
-				  {"replicate", "Primary mode"},
-				  {"backup", "Backups"},
-				  {"log", "Inspection and repair"},
-				  {"help", "Help"}};
+#define NOT_PHYSICAL " (not for physical mode)"
 
-	for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++)
-		if (strcmp(groups[i].first_command, command) == 0)
-			printf("\n%s:\n", groups[i].title);
+/* Each group extends to the next one in the table of commands. */
+static const struct group
+{
+	const char *first_command;
+	const char *title;
+} groups[] = {{"init", "Setup"},
+			  {"settings", "Configuration"},
+			  {"get", "Keys"},
+			  {"lock", "Locks and leases"},
+			  {"grant", "Privileges and quotas"},
+			  {"ui", "Monitoring"},
+			  {"members", "Membership and switchover"},
+			  {"log", "The replicated log"},
+			  {"backup", "Backups" NOT_PHYSICAL},
+			  {"transfer-leader", "Leadership and repair" NOT_PHYSICAL},
+			  {"shards", "Shards" NOT_PHYSICAL},
+			  {"replicate", "Replicated schemas, a frozen engine" NOT_PHYSICAL},
+			  {"help", "Help"}};
+
+static const struct group *group_of(const struct command *command)
+{
+	for (;; command--)
+		for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++)
+			if (strcmp(groups[i].first_command, command->name) == 0)
+				return &groups[i];
+}
+
+/* Returns what follows a command's summary where there is no heading to say it. */
+static const char *mode_note(const struct command *command)
+{
+	return strstr(group_of(command)->title, NOT_PHYSICAL) != NULL ? NOT_PHYSICAL : "";
 }
 
 /* Those of two words that begin with this one; NULL: all. */
@@ -80,9 +90,9 @@ static void print_commands(const char *first)
 		if (commands[i].summary == NULL ||
 			(first != NULL && (strncmp(name, first, length) != 0 || name[length] != ' ')))
 			continue;
-		if (first == NULL)
-			print_heading_before(name);
-		else if (found++ == 0)
+		if (first == NULL && strcmp(group_of(&commands[i])->first_command, name) == 0)
+			printf("\n%s:\n", group_of(&commands[i])->title);
+		else if (first != NULL && found++ == 0)
 			puts("\nSubcommands:");
 		printf("  %-17s %s\n", name, commands[i].summary);
 	}
@@ -121,8 +131,7 @@ enum exit_status run_help(struct session *session, const struct arguments *argum
 		return EXIT_DONE;
 	}
 	print_usage(command);
-	printf("\n\n%s%s", command->name, ": ");
-	puts(command->summary);
+	printf("\n\n%s: %s%s\n", command->name, command->summary, mode_note(command));
 	if (command->help != NULL)
 		printf("\n%s\n", command->help);
 	print_commands(command->name);
@@ -206,7 +215,7 @@ static void print_troff_commands(void)
 		print_troff(command->arguments);
 		puts("\"");
 		print_troff(command->summary);
-		puts(".");
+		printf("%s.\n", mode_note(command));
 		if (command->help != NULL)
 		{
 			puts(".PP");

@@ -26,29 +26,65 @@ static enum exit_status show(struct session *session, const struct arguments *ar
 	return status;
 }
 
+/* The formats that programs read keep their released rows and columns. */
+static bool is_for_people(const struct arguments *arguments)
+{
+	const char *const *option = arguments->option;
+
+	return option[OPTION_JSON] == NULL && option[OPTION_CSV] == NULL && option[OPTION_NO_ALIGN] == NULL &&
+		   option[OPTION_TUPLES_ONLY] == NULL && option[OPTION_LONG] == NULL;
+}
+
+/* The view is new in 0.7.0. */
+static const char mode_query[] =
+	"SELECT pg_catalog.current_setting('paxoskv.physical', true), pg_catalog.has_table_privilege("
+	"pg_catalog.to_regclass('paxoskv.stat_configuration')::pg_catalog.oid, 'SELECT')";
+
+static bool is_physical(const PGresult *mode)
+{
+	return strcmp(PQgetvalue(mode, 0, 0), "on") == 0;
+}
+
+/* Returns the select list's item for the pending restarts of node "n", or "" if the server cannot tell. */
+static const char *restart_column(const PGresult *mode)
+{
+	return PQgetvalue(mode, 0, 1)[0] != 't' ? ""
+											: "(SELECT c.pending_restart FROM paxoskv.stat_configuration AS c"
+											  " WHERE c.node_id" IS "n.node_id) AS pending_restart, ";
+}
+
 /* In physical mode a node's data comes by WAL, so its position in the log says little. */
 enum exit_status run_nodes(struct session *session, const struct arguments *arguments)
 {
-	static const struct statement mode = {
-		.query = {.text = "SELECT pg_catalog.current_setting('paxoskv.physical', true)"}};
+	/* Each term has the timeline of its number (U6).  A node in any other state may still be on an earlier one. */
+	static const char timeline[] = "CASE WHEN wal_state" IS "ANY ('{primary, streaming}') THEN"
+								   " (SELECT term FROM @paxos_status()) END AS timeline, ";
+	static const struct statement question = {.query = {.text = mode_query}};
 	enum exit_status status;
-	PGresult *row;
-	bool is_physical;
+	const char *restarts;
+	PGresult *mode;
+	char *columns;
 
 	connection_avoid_relay(&session->connection, true);
-	if ((row = request(session, arguments, &mode, &status)) == NULL)
+	if ((mode = request(session, arguments, &question, &status)) == NULL)
 		return status;
-	is_physical = strcmp(PQgetvalue(row, 0, 0), "on") == 0;
-	PQclear(row);
-	if (is_physical)
-		return show(session, arguments,
-					"node_id, address, voter, wal_state, is_successor, wal_lag_bytes, coalesce(trouble, "
-					"replay_error) AS trouble",
-					"paxoskv.nodes JOIN paxoskv.stat_physical AS p (member_id, wal_state, is_successor, "
-					"wal_lag_bytes)"
-					" ON member_id OPERATOR(pg_catalog.=) node_id ORDER BY node_id");
-	return show(session, arguments, "node_id, address, leader, connected, applied_slot, lag_slots, trouble",
-				"paxoskv.nodes ORDER BY node_id");
+	restarts = is_for_people(arguments) ? restart_column(mode) : "";
+	if (is_physical(mode))
+		columns = format_text("node_id, address, voter, wal_state, is_successor, wal_lag_bytes, %s%s"
+							  "coalesce(trouble, replay_error) AS trouble",
+							  is_for_people(arguments) ? timeline : "", restarts);
+	else
+		columns =
+			format_text("node_id, address, leader, connected, applied_slot, lag_slots, %strouble", restarts);
+	status =
+		show(session, arguments, columns,
+			 is_physical(mode)
+				 ? "paxoskv.nodes AS n JOIN paxoskv.stat_physical AS p (member_id, wal_state, is_successor, "
+				   "wal_lag_bytes) ON member_id" IS "node_id ORDER BY node_id"
+				 : "paxoskv.nodes AS n ORDER BY node_id");
+	free(columns);
+	PQclear(mode);
+	return status;
 }
 
 enum exit_status run_snapshots(struct session *session, const struct arguments *arguments)
@@ -62,11 +98,15 @@ enum exit_status run_snapshots(struct session *session, const struct arguments *
 
 /* ---------------------------------------------------------------- status: of each node that is named */
 
-/* Appends the row of one to that of another; they may come from nodes of different releases. */
-static void append_row(PGresult *all, const PGresult *rows, int row)
+/* Returns "" for a column that the rows lack. */
+static const char *value_of(const PGresult *rows, int row, const char *name)
 {
-	int at = PQntuples(all);
+	return PQfnumber(rows, name) < 0 ? "" : PQgetvalue(rows, row, PQfnumber(rows, name));
+}
 
+/* Replaces or appends row "at".  The results may come from nodes of different releases. */
+static void copy_row(PGresult *all, int at, const PGresult *rows, int row)
+{
 	for (int column = 0; column < PQnfields(all); column++)
 	{
 		int from = PQfnumber(rows, PQfname(all, column));
@@ -80,9 +120,10 @@ static void append_row(PGresult *all, const PGresult *rows, int row)
 /* Adds the columns of primary mode only if it is in use, so the output for other clusters stays as released. */
 static PGresult *summarize(const PGresult *all, bool has_primary)
 {
-	static const char *const names[] = {"shard",      "shard_state", "node_id",      "role",      "leader_id",
-										"quorum",     "chosen_slot", "applied_slot", "row_count", "detail",
-										"primary_id", "replay_lag",  "replay_error"};
+	static const char *const names[] = {"shard",        "shard_state", "node_id",    "host",
+										"role",         "leader_id",   "quorum",     "chosen_slot",
+										"applied_slot", "row_count",   "wal_lag",    "pending_restart",
+										"detail",       "primary_id",  "replay_lag", "replay_error"};
 	PGresAttDesc columns[sizeof names / sizeof names[0]];
 	PGresult *summary = require_memory(PQcopyResult(all, 0));
 	int n = 0;
@@ -102,7 +143,7 @@ static PGresult *summarize(const PGresult *all, bool has_primary)
 	}
 	PQsetResultAttrs(summary, n, columns);
 	for (int row = 0; row < PQntuples(all); row++)
-		append_row(summary, all, row);
+		copy_row(summary, row, all, row);
 	return summary;
 }
 
@@ -151,17 +192,82 @@ static PGresult *read_status(struct session *session, const struct arguments *ar
 	return with_shard;
 }
 
-/* Returns the rows of both, with the columns of the wider one.  Takes over both. */
-static PGresult *combine(PGresult *all, PGresult *row)
+/*
+ * Replaces a node's own row of the status with a row for each member that it knows, if the role and the server's version allow that.
+ * "hearsay" is NULL for the node itself.  For the others it is 1, or 2 if the node has no quorum.  Of columns with the same name, only the
+ * first is used.
+ */
+static PGresult *add_members(struct session *session, const struct arguments *arguments, PGresult *own)
+{
+	static const char shard[] = "(SELECT name FROM paxoskv.stat_shard) AS shard,"
+								" (SELECT state FROM paxoskv.stat_shard) AS shard_state, ";
+	static const char of_keys[] =
+		"n.host, coalesce(s.role, CASE WHEN NOT n.connected THEN 'down' WHEN n.leader THEN 'leader'"
+		" WHEN n.voter THEN 'follower' ELSE n.state END) AS role,"
+		" coalesce(s.applied_slot, n.applied_slot) AS applied_slot, coalesce(s.detail, n.trouble) AS detail, "
+		"s.*"
+		" FROM n";
+	static const char of_physical_mode[] =
+		"coalesce(p.sql_address, n.host) AS host,"
+		" coalesce(pg_catalog.replace(p.state, 'streaming', 'standby'), s.role) AS role,"
+		" pg_catalog.pg_size_pretty(p.lag_bytes) AS wal_lag, coalesce(s.detail, CASE WHEN NOT s.quorum"
+		" THEN 'This node cannot reach a quorum.' END, n.trouble, p.replay_error) AS detail"
+		" FROM n LEFT JOIN paxoskv.stat_physical AS p ON p.node_id" IS "n.node_id";
+	PGresult *mode = request_quietly(session, arguments, mode_query);
+	PGresult *members;
+	char *text;
+
+	if (mode == NULL)
+		return own;
+	text = format_text(
+		"WITH n AS (SELECT *, pg_catalog.regexp_replace(address, ':[0-9]+$', '') AS host FROM paxoskv.nodes)"
+		" SELECT coalesce(n.node_id, s.node_id) AS node_id, pg_catalog.max(s.cluster_id) OVER () AS "
+		"cluster_id,"
+		" CASE WHEN s.role IS NOT NULL THEN NULL WHEN pg_catalog.bool_or(s.quorum) OVER () THEN 1 ELSE 2 END "
+		"AS hearsay,"
+		" %s%s%s FULL JOIN @paxos_status() AS s ON s.node_id" IS "n.node_id ORDER BY 1",
+		PQfnumber(own, "shard") >= 0 ? shard : "", restart_column(mode),
+		is_physical(mode) ? of_physical_mode : of_keys);
+	members = request_quietly(session, arguments, text);
+	free(text);
+	PQclear(mode);
+	if (members == NULL)
+		return own;
+	PQclear(own);
+	return members;
+}
+
+/* Two hosts that answer are never taken for one node.  A node that is joining does not know its cluster yet. */
+static bool is_same_node(const PGresult *all, int at, const PGresult *rows, int row)
+{
+	const char *one = value_of(all, at, "cluster_id");
+	const char *other = value_of(rows, row, "cluster_id");
+
+	return (value_of(all, at, "hearsay")[0] != '\0' || value_of(rows, row, "hearsay")[0] != '\0') &&
+		   strcmp(value_of(all, at, "node_id"), value_of(rows, row, "node_id")) == 0 &&
+		   (one[0] == '\0' || other[0] == '\0' || strcmp(one, other) == 0);
+}
+
+/* Returns the most reliable row that either has for each node, with the columns of the wider one.  Takes over both. */
+static PGresult *combine(PGresult *all, PGresult *rows)
 {
 	PGresult *both =
-		require_memory(PQcopyResult(PQnfields(row) > PQnfields(all) ? row : all, PG_COPYRES_ATTRS));
+		require_memory(PQcopyResult(PQnfields(rows) > PQnfields(all) ? rows : all, PG_COPYRES_ATTRS));
 
-	for (int i = 0; i < PQntuples(all); i++)
-		append_row(both, all, i);
-	append_row(both, row, 0);
+	for (int row = 0; row < PQntuples(all); row++)
+		copy_row(both, row, all, row);
+	for (int row = 0; row < PQntuples(rows); row++)
+	{
+		int at = 0;
+
+		while (at < PQntuples(both) && !is_same_node(both, at, rows, row))
+			at++;
+		if (at == PQntuples(both) ||
+			strcmp(value_of(rows, row, "hearsay"), value_of(both, at, "hearsay")) < 0)
+			copy_row(both, at, rows, row);
+	}
 	PQclear(all);
-	PQclear(row);
+	PQclear(rows);
 	return both;
 }
 
@@ -198,7 +304,7 @@ enum exit_status run_status(struct session *session, const struct arguments *arg
 		if (shard_node < 0 && PQfnumber(row, "shard") >= 0)
 			shard_node = i;
 		if (row != NULL)
-			all = combine(all, row);
+			all = combine(all, is_for_people(arguments) ? add_members(session, arguments, row) : row);
 	}
 	if (all != NULL)
 		print_status(arguments, connection, all);
@@ -217,12 +323,6 @@ enum exit_status run_status(struct session *session, const struct arguments *arg
 static bool has_verdict(const PGresult *rows, const char *verdict)
 {
 	return PQntuples(rows) > 0 && strcmp(PQgetvalue(rows, 0, 0), verdict) == 0;
-}
-
-/* Returns "" for a column that the rows lack. */
-static const char *value_of(const PGresult *rows, int row, const char *name)
-{
-	return PQfnumber(rows, name) < 0 ? "" : PQgetvalue(rows, row, PQfnumber(rows, name));
 }
 
 /* Describes two rows of paxos_status() that belong to different clusters, other than shards, or returns NULL.  The caller frees it. */

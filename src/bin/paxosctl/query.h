@@ -14,6 +14,8 @@
 
 #include "wait.h"
 
+#define IS " OPERATOR(pg_catalog.=) "
+
 #define MAX_VALUES 8
 
 struct query

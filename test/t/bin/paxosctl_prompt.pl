@@ -151,7 +151,12 @@ $manual =~ s/\\-/-/g;
 my ($commands) = $help =~ /^Commands.*?\n(.*?)\nGeneral options/ms;
 my @commands = map { /^  (\S+(?: \S+)?)  / ? $1 : () } split /\n/, $commands;
 cmp_ok(scalar @commands, '>', 20, 'help lists the commands');
-like($help, qr/^Backups:\n  backup .*\n  restore /m, '... in groups');
+like($help, qr/^Backups \(not for physical mode\):\n  backup .*\n  restore /m, '... in groups');
+my $for_physical_mode = $help =~ s/^.*\(not for physical mode\):\n(?:.+\n)+//mgr;
+like($for_physical_mode, qr/^  transfer-primary /m, '... which offer the switchover for physical mode');
+unlike($for_physical_mode, qr/^  (?:transfer-leader|write-quorum|verify|resync|backup|restore|archive|shards|ranges|replicate) /m,
+	'... and nothing that it refuses');
+like(($ctl->run('help', 'verify'))[1], qr/^verify: .*\(not for physical mode\)$/m, "a command's own help says so too");
 my %options = map { $_ => 1 } $help =~ /--([a-z-]+)/g;
 for my $command (@commands)
 {

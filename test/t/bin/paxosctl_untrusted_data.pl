@@ -96,6 +96,7 @@ SQL
 		my ($status, undef, $err) = $ctl->run(@$arguments);
 		is($status, 0, "@$arguments uses nothing from the search_path") or diag $err;
 	}
+	like(($ctl->run('status'))[1], qr/ host /, '... and status has not fallen back on its simpler query');
 	is(watch_until("put a 1\n", 'a'), "clear\nput a 1\n", 'nor does watch');
 	my $line = join ' ', 'paxosctl', @{ $ctl->{where} };
 	is($ctl->complete("$line get a"), "a\n", 'nor the completion of keys');

@@ -13,7 +13,6 @@
 #include "say.h"
 #include "schemas.h"
 
-#define IS " OPERATOR(pg_catalog.=) "
 #define POLL_MS 250
 /* How long the copies may make no progress, unless --timeout is given.  A node pauses between its requests for a snapshot. */
 #define STALL_MS 60000
