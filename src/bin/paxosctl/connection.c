@@ -4,9 +4,11 @@
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -21,6 +23,9 @@
 
 /* Where several nodes are named, a dead one must not hold up for minutes. */
 #define CONNECT_MS_OF_SEVERAL 3000
+
+/* The user "postgres", if root runs this program without choosing a role, as with sudo.  Otherwise it is 0. */
+static uid_t stand_in_uid;
 
 /* ---------------------------------------------------------------- settings */
 
@@ -202,6 +207,7 @@ bool connection_prepare(struct connection *connection, const struct arguments *a
 		const char *keyword;
 	} given[] = {{OPTION_HOST, "host"}, {OPTION_PORT, "port"}, {OPTION_USERNAME, "user"}};
 	struct settings *settings = &connection->settings;
+	const struct passwd *stand_in;
 	const char *timeout;
 
 	*connection = (struct connection){0};
@@ -215,6 +221,9 @@ bool connection_prepare(struct connection *connection, const struct arguments *a
 	add_defaults(settings);
 	if (!list_nodes(connection))
 		return false;
+	if (geteuid() == 0 && setting(settings, "user") == NULL && getenv("PGUSER") == NULL &&
+		getenv("PGSERVICE") == NULL && (stand_in = getpwnam("postgres")) != NULL)
+		stand_in_uid = stand_in->pw_uid;
 	timeout = setting(settings, "connect_timeout");
 	if (timeout != NULL && atoi(timeout) > 0)
 		connection->connect_ms = (int64_t) atoi(timeout) * 1000;
@@ -559,12 +568,35 @@ static char *explain_refusal(const PGconn *server)
 					 "version with pg_dump.");
 }
 
+/* The message can be in any language, but it names the role.  A server that asks root for a password may well have that role. */
+static bool needs_stand_in(const PGconn *server)
+{
+	return stand_in_uid != 0 && PQhost(server) != NULL && PQhost(server)[0] == '/' &&
+		   strcmp(PQuser(server), "root") == 0 && !PQconnectionUsedPassword(server) &&
+		   strstr(PQerrorMessage(server), "root") != NULL;
+}
+
+/*
+ * libpq takes the default role from the effective user, and opens a Unix socket at once, which is when the kernel records that user for
+ * peer authentication.  Unlike seteuid(), the system call does not affect the console's other threads.
+ */
+static PGconn *start_connection(const struct settings *settings, bool as_stand_in)
+{
+	bool has_switched = as_stand_in && syscall(SYS_setresuid, -1, stand_in_uid, -1) == 0;
+	PGconn *server = PQconnectStartParams(settings->keyword, settings->value, false);
+
+	if (has_switched && syscall(SYS_setresuid, -1, 0, -1) != 0)
+		abort();
+	return server;
+}
+
 /* One node; a password that it turns out to want is asked for once. */
 static enum reach connect_node(struct connection *connection, int64_t until)
 {
 	/* The first option alone would make a session on a secondary read-only, and paxos_resync() would fail. */
 	static const char no_relay[] = "-c paxoskv.relay=off -c default_transaction_read_only=off";
 	bool avoids_relay = connection->avoids_relay;
+	bool as_stand_in = false;
 
 	while (true)
 	{
@@ -573,7 +605,7 @@ static enum reach connect_node(struct connection *connection, int64_t until)
 		int64_t own = connection->connect_ms == NEVER ? NEVER : now_ms() + connection->connect_ms;
 		enum wake wake;
 
-		connection->server = PQconnectStartParams(settings.keyword, settings.value, false);
+		connection->server = start_connection(&settings, as_stand_in);
 		free(options);
 		PQsetNoticeReceiver(connection->server, on_notice, NULL);
 		wake = handshake(connection->server, own < until ? own : until);
@@ -588,6 +620,8 @@ static enum reach connect_node(struct connection *connection, int64_t until)
 			return REACH_YES;
 		if (avoids_relay && rejects_relay_option(connection->server))
 			avoids_relay = false;
+		else if (!as_stand_in && needs_stand_in(connection->server))
+			as_stand_in = true;
 		else if (connection->ask_password && PQconnectionNeedsPassword(connection->server) &&
 				 setting(&connection->settings, "password") == NULL)
 			set(&connection->settings, "password", password_read());

@@ -128,16 +128,22 @@ void join_file_write(const char *path, const char *addresses, const char *databa
 	const char *group = getenv("SUDO_GID");
 	const char *hosts = "";
 	const char *ports = "";
+	const char *common_port = NULL;
 	const char *login;
 
 	for (const char *item; (item = next_item(&addresses, ',')) != NULL;)
 	{
+		const char *port = address_parse(item).port;
+
+		/* A list of ports would not match the single host of "psql -h". */
+		common_port =
+			ports[0] == '\0' || (common_port != NULL && strcmp(common_port, port) == 0) ? port : NULL;
 		hosts = keep_format("%s,%s", hosts, address_parse(item).host);
-		ports = keep_format("%s,%s", ports, address_parse(item).port);
+		ports = keep_format("%s,%s", ports, port);
 	}
 	login = keep_format("host=%s\nport=%s\ndbname=%s\nuser=" DBA_ROLE "\npassword=%s\nsslmode=require\n"
 						"channel_binding=require\nconnect_timeout=5\n",
-						hosts + 1, ports + 1, database, password);
+						hosts + 1, common_port != NULL ? common_port : ports + 1, database, password);
 	local_act_as_caller(true);
 	write_file(
 		path,
