@@ -18,6 +18,7 @@
 #include "replication/slot.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
+#include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/fmgrtab.h"
 #include "utils/lsyscache.h"
@@ -313,6 +314,11 @@ static void check_builtin(Oid function)
 	const char *name = index != InvalidOidBuiltinMapping ? fmgr_builtins[index].funcName : "";
 	bool is_lock = strstr(name, "_advisory_") != NULL && strstr(name, "unlock") == NULL;
 
+	if (function == F_PG_PROMOTE)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("pg_promote() is not supported in physical mode"),
+						errdetail("The voters elect the primary."),
+						errhint("Use paxos_transfer_primary(), or \"paxosctl transfer-primary\".")));
 	if ((!is_lock && strncmp(name, "be_lo", strlen("be_lo")) != 0) || !is_subject_to_gate())
 		return;
 	is_application = true;

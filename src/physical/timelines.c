@@ -93,11 +93,14 @@ bool timelines_contain(struct wal_position position)
 	return position_is_in_history(position, ends, (uint32) list_length(history));
 }
 
-/* Both ways of promoting create a signal file, which a link into a missing directory prevents. */
+/*
+ * Both ways of promoting create a signal file, which a link into a missing directory prevents.  pg_ctl reports only the file's name and
+ * errno, so the link's target has the explanation, for whoever looks at that file.
+ */
 void timelines_block_promotion(void)
 {
 	(void) unlink(PROMOTE_SIGNAL_FILE);
-	if (symlink("refused/by/paxoskv", PROMOTE_SIGNAL_FILE) != 0)
+	if (symlink("refused by paxoskv/use paxosctl transfer-primary", PROMOTE_SIGNAL_FILE) != 0)
 		ereport(LOG, (errcode_for_file_access(),
 					  errmsg("could not create symbolic link \"%s\": %m", PROMOTE_SIGNAL_FILE)));
 }

@@ -105,7 +105,8 @@ static void check_quorum(Checker *checker)
 	else if (quorums.voters < 3)
 		report(checker, DEGRADED,
 			   "With fewer than three voters, the cluster would not survive the loss of one.",
-			   "Add nodes with paxos_add_node().");
+			   "Run \"paxosctl join\" on another server, with a copy of the join file. If you configure the "
+			   "servers manually, call paxos_add_node() instead.");
 	else if (working <= quorums.election)
 		report(checker, DEGRADED,
 			   psprintf("The cluster would not survive the loss of its leader: %u of %u voters work, and an "

@@ -39,7 +39,7 @@ sub lock_out
 
 # ---------------------------------------------------------------- a cluster grows
 
-my $too_small = '\Adegraded quorum With fewer than three voters.*\z';
+my $too_small = '\Adegraded quorum With fewer than three voters.*"paxosctl join".*\z';
 comes_to_report($cluster, 1, $too_small, 'a single node has one problem');
 
 my $adder = $cluster->client(1);

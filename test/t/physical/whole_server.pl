@@ -5,6 +5,7 @@ use warnings;
 
 use PaxosKV::Moving qw(ask);
 use PaxosKV::Physical;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $cluster = PaxosKV::Physical->new(node_conf => { 1 => 'max_prepared_transactions = 5' });
@@ -70,8 +71,11 @@ is($cluster->query(2, 'SHOW paxoskv.node_id'), 2, '... which has kept the config
 
 my ($standby) = $cluster->standbys;
 is($cluster->try($standby, 'SELECT pg_advisory_lock(1)')->{state}, '25006', 'a standby refuses advisory locks');
-isnt($cluster->try($standby, 'SELECT pg_promote(false)')->{state}, '00000', 'pg_promote() fails');
-is($cluster->query($standby, 'SELECT pg_is_in_recovery()'), 't', '... and promotes nothing');
+like($cluster->try($standby, 'SELECT pg_promote(false)')->{err}, qr/0A000.*HINT: .*transfer-primary/s, 'pg_promote() fails, with a hint');
+my $standby_data = $cluster->node($standby)->data_dir;
+like((run_command([ 'pg_ctl', 'promote', '--no-wait', '-D', $standby_data ]))[1], qr/could not create promote signal file/, 'pg_ctl promote fails');
+like(readlink "$standby_data/promote", qr/transfer-primary/, '... on a link that has the hint');
+is($cluster->query($standby, 'SELECT pg_is_in_recovery()'), 't', '... and neither promotes');
 is($cluster->try($primary, "SELECT $_")->{state}, '0A000', "$_ is refused")
   for "paxos_replicate('public')", "paxos_execute('SELECT 1')", 'paxos_set_write_quorum(1)', "paxos_add_shard('a', 'b:1')", 'paxos_verify()',
   "paxos_transfer_leader($standby)", '* FROM paxos_backup()';

@@ -46,9 +46,7 @@ static void print_verdict(const PGresult *rows)
 	for (int i = 0; i < PQntuples(rows); i++)
 		if (PQgetlength(rows, i, COLUMN_PROBLEM) > 0)
 			setup_print("  %s\n    %s", PQgetvalue(rows, i, COLUMN_PROBLEM),
-						is_expected(rows, i)
-							? "Run \"paxosctl join\" on the next server, with a copy of the join file."
-							: PQgetvalue(rows, i, COLUMN_REMEDY));
+						PQgetvalue(rows, i, COLUMN_REMEDY));
 }
 
 enum exit_status verdict_await(struct connection *connection, enum verdict_wait wait)
