@@ -11,6 +11,8 @@
 
 /* Without a limit, a driver waits for minutes before it gives up on a machine that is down, and tries the next. */
 #define TIMEOUT_SECONDS "2"
+/* A superuser is not relayed, so its driver has to skip the standbys.  A relayed session is on the primary, through any node. */
+#define ON_PRIMARY "target_session_attrs=primary"
 
 static const char *percent_encode(const char *text)
 {
@@ -45,24 +47,24 @@ static void print_other_forms(const char *hosts, const char *database, const cha
 							  const char *credentials, bool has_ssl)
 {
 	const char *ssl = has_ssl ? "&sslmode=require" : "";
-	const char *parameters =
-		keep_format("%s&connect_timeout=" TIMEOUT_SECONDS "%s", hosts_as_parameters(hosts), ssl);
+	const char *parameters = keep_format("%s&" ON_PRIMARY "&connect_timeout=" TIMEOUT_SECONDS "%s",
+										 hosts_as_parameters(hosts), ssl);
 
 	fprintf(stderr, "Other drivers need it in these forms:\n");
 	fprintf(stderr, "  SQLAlchemy, Django: postgresql://%s@/%s?%s\n", login, database, parameters);
 	/* If the URL has "//", Rails rejects a user before an empty host, and version 6.1 ignores the parameter "host". */
 	fprintf(stderr, "  Rails: postgresql:%s?username=%s&%s\n", database, credentials, parameters);
-	fprintf(stderr, "  JDBC: jdbc:postgresql://%s/%s?user=%s&connectTimeout=" TIMEOUT_SECONDS "%s\n", hosts,
-			database, credentials, ssl);
+	fprintf(stderr,
+			"  JDBC: jdbc:postgresql://%s/%s?user=%s&targetServerType=primary&connectTimeout=" TIMEOUT_SECONDS
+			"%s\n",
+			hosts, database, credentials, ssl);
 	/* asyncpg would send connect_timeout to the server, as a setting. */
-	fprintf(stderr, "  asyncpg: postgresql://%s@%s/%s%s\n", login, hosts, database,
-			has_ssl ? "?sslmode=require" : "");
+	fprintf(stderr, "  asyncpg: postgresql://%s@%s/%s?" ON_PRIMARY "%s\n", login, hosts, database, ssl);
 	/* To node-postgres, "require" means what libpq calls "verify-full". */
 	fprintf(stderr, "  node-postgres: postgresql://%s@PROXY/%s%s\n", login, database,
 			has_ssl ? "?sslmode=no-verify" : "");
-	fprintf(
-		stderr,
-		"node-postgres takes only one host. For PROXY, see \"One address for all nodes\" in the manual.\n");
+	fprintf(stderr, "node-postgres takes only one host, so it needs a role that is relayed. For that and for "
+					"PROXY, see\n\"One address for all nodes\" in the manual.\n");
 }
 
 void print_connection_settings(const char *hosts, const char *database, const char *role,
@@ -77,7 +79,7 @@ void print_connection_settings(const char *hosts, const char *database, const ch
 				password != NULL ? ". Save it, because the password is not shown again:"
 				: role != NULL   ? ". Its password is unchanged:"
 								 : ":");
-	printf("postgresql://%s@%s/%s?connect_timeout=" TIMEOUT_SECONDS "%s\n", login, hosts, path,
+	printf("postgresql://%s@%s/%s?" ON_PRIMARY "&connect_timeout=" TIMEOUT_SECONDS "%s\n", login, hosts, path,
 		   has_ssl ? "&sslmode=require" : "");
 	fflush(stdout);
 	print_other_forms(hosts, path, login, secret != NULL ? keep_format("%s&password=%s", user, secret) : user,
