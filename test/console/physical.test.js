@@ -9,6 +9,7 @@ import {
 	launchBrowser,
 	openPage,
 	sql,
+	start,
 	startConsole,
 	stopPrograms,
 	tool,
@@ -60,6 +61,39 @@ test("physical: a healthy cluster shows its primary, and offers nothing that the
 	assert.equal(await page.locator(".findings").innerText(), "");
 	assert.equal(await buttons(/Verify|the leader/), 0);
 	assert.deepEqual(await violations(page), []);
+});
+
+test("physical: one table lists the nodes, with their hosts and as primary or standby", async () => {
+	await fact("Primary", `127.0.0.1:${basePort + 1}`);
+	await role(1, "Primary");
+	await role(2, "Standby");
+	assert.equal(await page.locator("main table").count(), 1);
+	assert.match(
+		await page.locator("main table").innerText(),
+		RegExp(`Node 2\\s+Standby.*:${basePort + 2}.*Can take over`),
+	);
+	assert.doesNotMatch(await page.locator("main").innerText(), /lead|follower|slot/i);
+});
+
+test("physical: the charts count the application's commits in any database, and not the console's queries", async () => {
+	const rate = (title) => page.locator(".chart").filter({ hasText: title }).locator("strong").innerText();
+	await sql(1, "CREATE DATABASE shop");
+	const writer = await start("psql", ["-q", "-d", "shop"], { nodes: [1] });
+	writer.stdout.resume();
+	writer.stdin.write("CREATE TABLE t (n int);\nINSERT INTO t VALUES (1) \\watch 0.01\n");
+	await eventually(async () => parseFloat(await rate("Write transactions per second")) > 15);
+	assert.match(await rate("WAL per second"), /^[1-9]/);
+	writer.kill();
+	// The cluster itself commits up to three times a second.
+	await eventually(async () => parseFloat(await rate("Write transactions per second")) < 4);
+});
+
+test("physical: a pending restart is shown", async () => {
+	const finding = page.getByText("Node 2 needs a restart to apply shared_buffers.");
+	await sql(2, "ALTER SYSTEM SET shared_buffers = '21MB'", "SELECT pg_reload_conf()");
+	await finding.waitFor();
+	await sql(2, "ALTER SYSTEM RESET shared_buffers", "SELECT pg_reload_conf()");
+	await finding.waitFor({ state: "detached" });
 });
 
 test("physical: keys, tables and SQL work", async () => {

@@ -63,9 +63,16 @@ static const struct sample
 		 "(SELECT * FROM paxoskv.stat_calls WHERE calls > 0)") "))",
 	 ANY_MODE},
 	{"zones", 5000, ROWS_OF("paxoskv.zones"), ANY_MODE},
+	{"configuration", 2000, ROWS_OF("paxoskv.stat_configuration"), ANY_MODE},
 	{"shard", 5000, ROWS_OF("paxoskv.stat_shard"), ANY_MODE},
 	{"successors", 1000, ROWS_OF("paxoskv.read_successors()"), WITH_PRIMARY},
 	{"physical", 1000, ROWS_OF("paxoskv.stat_physical"), PHYSICAL_MODE},
+	/* Only a transaction that writes takes an ID, whereas xact_commit would count the console's own queries too. */
+	{"writes", 2000,
+	 "SELECT json_build_object('clock', extract(epoch FROM now()),"
+	 " 'xid', pg_snapshot_xmax(pg_current_snapshot())::text::numeric, 'lsn', CASE WHEN pg_is_in_recovery()"
+	 " THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0')",
+	 PHYSICAL_MODE},
 	{"sessions", 2000,
 	 "SELECT json_build_object('count', count(*),"
 	 " 'relayed', count(*) FILTER (WHERE starts_with(query, 'relayed to ')),"

@@ -133,7 +133,7 @@ export function transferPrimary(id) {
 		: "";
 	confirmAndRun({
 		title: "Transfer the primary",
-		explanation: `Node ${id} becomes the primary and the leader. Sessions move there, except for those in paxoskv.pinned_sessions.${restart}`,
+		explanation: `Node ${id} becomes the primary. Sessions move there, except for those in paxoskv.pinned_sessions.${restart}`,
 		sql: (schema) => `SELECT ${schema}.paxos_transfer_primary(${id}) AS term;`,
 		outcome: () => success(`Node ${id} is the primary.`),
 		outlastsCancel: true,

@@ -1,13 +1,13 @@
 // Rates and latencies of the last minutes, computed from the nodes' cumulative counters, and their charts.
 
 import { h, svg } from "./dom.js";
-import { duration, rounded } from "./format.js";
+import { bytes, duration, rounded } from "./format.js";
 
 /**
- * @import { Calls, Cluster } from "./cluster.js"
+ * @import { Calls, Cluster, Writes } from "./cluster.js"
  * @typedef {{calls: number, seconds: number, buckets: number[]}} Totals
  * @typedef {{rate: number, mean: number | null, p99: number | null}} Figures
- * @typedef {{time: number, write: Figures, read: Figures}} Point
+ * @typedef {{time: number, write: Figures, read: Figures, commits?: number, wal?: number}} Point
  */
 
 const SPAN_MS = 300000;
@@ -19,6 +19,9 @@ const history = /** @type {Point[]} */ (JSON.parse(sessionStorage.getItem("paxos
 
 /** For each node, its last counters, and by how much they grew per second. @type {Map<number, {clock: number, totals: Totals[], rates?: Totals[]}>} */
 const counters = new Map();
+
+/** In physical mode, the last position in the WAL, and its growth per second. @type {Writes & {node: number, rates?: {commits: number, wal: number}} | undefined} */
+let written;
 
 /** The upper bounds of the histogram's buckets. @type {number[]} */
 let bounds = [];
@@ -65,8 +68,27 @@ function noteCounters(id, clock, rows) {
 	counters.set(id, { clock, totals, rates });
 }
 
+/**
+ * A standby's positions advance as the primary's do, so either will do. Their clocks cannot be compared, however.
+ * @param {Cluster} cluster
+ */
+function noteWrites({ best }) {
+	const now = best?.samples.writes;
+	if (!best || !now || "error" in now) return void (written = undefined);
+	const before = written?.node === best.node_id ? written : undefined;
+	if (before?.clock === now.clock) return;
+	const elapsed = now.clock - (before?.clock ?? 0);
+	// A rewind takes the positions back.
+	const continues = before && elapsed > 0 && now.xid >= before.xid && now.lsn >= before.lsn;
+	const rates = continues
+		? { commits: (now.xid - before.xid) / elapsed, wal: (now.lsn - before.lsn) / elapsed }
+		: undefined;
+	written = { ...now, node: best.node_id, rates };
+}
+
 /** @param {Cluster} cluster */
 export function recordCalls(cluster) {
+	noteWrites(cluster);
 	const rates = cluster.liveServers().flatMap(({ node_id, samples: { calls } }) => {
 		const done = calls?.rows?.filter((row) => row.outcome === "done");
 		if (calls && done) noteCounters(node_id, calls.clock, done);
@@ -76,7 +98,7 @@ export function recordCalls(cluster) {
 	const time = Date.now();
 	if (rates.length === 0 || time - (history.at(-1)?.time ?? 0) < STEP_MS * 0.9) return;
 	const [write, read] = [0, 1].map((i) => figures(sum(rates.map((own) => own[i]))));
-	history.push({ time, write, read });
+	history.push({ time, write, read, ...written?.rates });
 	while (history[0].time < time - SPAN_MS) history.shift();
 	sessionStorage.setItem("paxoskv.rates", JSON.stringify(history));
 }
@@ -130,7 +152,8 @@ function chart(title, value, format, note = "") {
 	);
 }
 
-export function charts() {
+/** @param {boolean} physical */
+export function charts(physical) {
 	/** @param {"write" | "read"} kind */
 	const tail = (kind) => {
 		const p99 = history.at(-1)?.[kind].p99;
@@ -139,9 +162,18 @@ export function charts() {
 	return h(
 		"div",
 		{ class: "charts" },
-		chart("Writes per second", (point) => point.write.rate, rounded),
-		chart("Reads per second", (point) => point.read.rate, rounded),
-		chart("Mean write latency", (point) => point.write.mean, duration, tail("write")),
-		chart("Mean read latency", (point) => point.read.mean, duration, tail("read")),
+		physical
+			? [
+					chart("Write transactions per second", (point) => point.commits ?? null, rounded),
+					chart("WAL per second", (point) => point.wal ?? null, bytes),
+					chart("Key writes per second", (point) => point.write.rate, rounded, tail("write")),
+					chart("Key reads per second", (point) => point.read.rate, rounded, tail("read")),
+				]
+			: [
+					chart("Writes per second", (point) => point.write.rate, rounded),
+					chart("Reads per second", (point) => point.read.rate, rounded),
+					chart("Mean write latency", (point) => point.write.mean, duration, tail("write")),
+					chart("Mean read latency", (point) => point.read.mean, duration, tail("read")),
+				],
 	);
 }

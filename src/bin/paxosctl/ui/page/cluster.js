@@ -20,13 +20,16 @@ import { canJudge, healthRows } from "./health.js";
  * @typedef {{node_id: number, replay_lag_ms: number | null, obstacle: string | null}} Succession
  * @typedef {{node_id: number, state: string, is_successor: boolean, lag_bytes: number | null,
  *   retained_bytes: number | null, retention_limit_bytes: number | null, cloned_bytes: number | null,
- *   clone_total_bytes: number | null, archiving_fails: boolean}} WalRow
+ *   clone_total_bytes: number | null, archiving_fails: boolean, sql_address: string | null}} WalRow
+ * @typedef {{clock: number, xid: number, lsn: number}} Writes
  * @typedef {{session?: Session, status?: Status, calls?: {clock: number, rows?: Calls[]},
  *   members?: {nodes?: NodeRow[], changes?: Change[], transfers?: Transfer[]},
  *   zones?: {zone: string | null, survives_loss: boolean}[] | {error: Report},
  *   successors?: Succession[] | {error: Report}, pins?: {count?: number | null},
  *   sessions?: {count?: number, relayed?: number, relay_roles?: string, archive_mode?: string},
- *   physical?: WalRow[] | {error: Report}, shard?: Shard[] | {error: Report}}} Samples
+ *   configuration?: {node_id: number, pending_restart: string | null}[] | {error: Report},
+ *   writes?: Writes | {error: Report}, physical?: WalRow[] | {error: Report},
+ *   shard?: Shard[] | {error: Report}}} Samples
  * @typedef {{label: string, node_id: number, expected_id: number, tried: boolean, trouble?: string, age_ms: number,
  *   samples: Samples}} ServerState
  * @typedef {ServerState & {index: number, live: boolean}} Server
@@ -34,7 +37,7 @@ import { canJudge, healthRows } from "./health.js";
  * @typedef {"" | "good" | "warn" | "bad" | "accent"} Tone
  * @typedef {{id: number, row: NodeRow, server?: Server, status?: Status, role: string, tone: Tone, down: boolean,
  *   primary: boolean, lag: number | null, transfer?: Transfer & {from: number}, succession?: Succession,
- *   wal?: WalRow}} Member
+ *   wal?: WalRow, host?: string, restart?: string | null}} Member
  * @typedef {{text: string, tone: Tone, remedy?: string}} Finding
  */
 
@@ -105,6 +108,16 @@ function brief(trouble) {
  */
 function shardOf({ samples: { shard } }) {
 	return Array.isArray(shard) ? shard[0] : undefined;
+}
+
+/**
+ * @template {{node_id: number}} T
+ * @param {T[] | {error: Report} | undefined} sample
+ * @param {number} id
+ * @returns {T | undefined} the node's row, unless the sample has failed
+ */
+function rowOf(sample, id) {
+	return Array.isArray(sample) ? sample.find(({ node_id }) => node_id === id) : undefined;
 }
 
 /** @param {string} word */
@@ -214,12 +227,12 @@ export class Cluster {
 		const status = server?.live ? server.samples.status : undefined;
 		const primary = this.status?.primary_id === id;
 		const lag = status?.role && status.applied_slot >= expected ? 0 : row.lag_slots;
-		const successors = this.judge?.samples.successors;
-		const succession = Array.isArray(successors) ? successors.find(({ node_id }) => node_id === id) : undefined;
-		const physical = this.best?.samples.physical;
-		const wal = Array.isArray(physical) ? physical.find(({ node_id }) => node_id === id) : undefined;
+		const succession = rowOf(this.judge?.samples.successors, id);
+		const wal = rowOf(this.best?.samples.physical, id);
+		const host = this.physical ? (wal?.sql_address ?? row.address.replace(/:\d+$/, "")) : undefined;
+		const restart = rowOf(this.best?.samples.configuration, id)?.pending_restart;
 		const transfer = wal ? this.#cloneOf(wal) : this.#transferTo(id);
-		const member = { id, row, server, status, primary, lag, succession, wal, down: false, transfer };
+		const member = { id, row, server, status, primary, lag, succession, wal, host, restart, down: false, transfer };
 		// The console cannot log in to a server that is being rewound, or that does not have the cluster's data yet.
 		const rejoin = wal && this.status?.quorum && REJOINS[wal.state];
 		if (rejoin) return { ...member, role: rejoin, tone: "warn", down: !row.connected };
@@ -228,12 +241,19 @@ export class Cluster {
 			return { ...member, role: isDown ? "Down" : "No answer", tone: "bad", down: true };
 		}
 		const role = status?.role ?? (id === this.leaderId ? "leader" : "follower");
-		if (role === "leader" && id === this.leaderId) return { ...member, role: "Leader", tone: "accent" };
+		// In physical mode, the leader of the log is a detail: it follows the primary.
+		const leads = this.physical ? primary && (status?.quorum ?? true) : role === "leader" && id === this.leaderId;
+		if (leads) return { ...member, role: this.physical ? "Primary" : "Leader", tone: "accent" };
 		if (role !== "follower" && role !== "leader") return { ...member, role: capitalized(role), tone: "warn" };
-		if (status && (!status.quorum || role === "leader")) return { ...member, role: "No quorum", tone: "warn" };
+		if (status && (!status.quorum || (role === "leader" && id !== this.leaderId)))
+			return { ...member, role: "No quorum", tone: "warn" };
 		if (row.state === "copying" || row.state === "leaving")
 			return { ...member, role: capitalized(row.state), tone: "warn" };
-		return { ...member, role: row.state === "replica" ? "Replica" : "Follower", tone: "good" };
+		return {
+			...member,
+			role: row.state === "replica" ? "Replica" : this.physical ? "Standby" : "Follower",
+			tone: "good",
+		};
 	}
 
 	/** @param {WalRow} wal */
@@ -260,7 +280,7 @@ export class Cluster {
 	 * @param {Member} member
 	 * @returns {Finding[]} what the node's own status and the console's connection add to the verdict
 	 */
-	#memberFindings({ id, row, server, status, down }) {
+	#memberFindings({ id, row, server, status, down, restart }) {
 		const silence = brief(server?.trouble ?? row.trouble ?? "the server does not respond");
 		// In physical mode, the verdict says in its own words why a standby does not stream.
 		const replayError = this.physical && this.judge ? null : status?.replay_error;
@@ -279,6 +299,12 @@ export class Cluster {
 			const text = `The console is not connected to node ${id}, and shows what the others report. List it in --host.`;
 			findings.push({ text: server?.trouble ? `${text} (${server.label}: ${brief(server.trouble)})` : text, tone: "" });
 		}
+		if (restart)
+			findings.push({
+				text: `Node ${id} needs a restart to apply ${restart}.`,
+				remedy: 'Run "paxosctl restart".',
+				tone: "",
+			});
 		for (const other of this.members) {
 			if (other.id > id && !down && !other.down && this.link(id, other.id) === "down")
 				findings.push({ text: `Nodes ${id} and ${other.id} cannot reach each other.`, tone: "warn" });

@@ -6,7 +6,7 @@ import { badge, button, card, empty, h, patch, report, table } from "./dom.js";
 import { bytes, count, plural, visible } from "./format.js";
 import { deniedState } from "./live_query.js";
 import { percentDone, picture } from "./picture.js";
-import { primaryCard } from "./primary_card.js";
+import { FAILOVER_COLUMNS, failoverCells, primaryCard } from "./primary_card.js";
 
 /**
  * @import { Cluster, Member } from "./cluster.js"
@@ -14,13 +14,10 @@ import { primaryCard } from "./primary_card.js";
  */
 
 /** @param {Cluster} cluster */
-function summary({ leaderId, members, status }) {
-	const up = members.filter((member) => !member.down).length;
-	return [
-		leaderId ? `Node ${leaderId} leads` : "No leader",
-		`${up} of ${plural(members.length, "node")} up`,
-		`slot ${count(status?.chosen_slot ?? 0)}`,
-	].join(" · ");
+function summary({ leaderId, members, status, physical }) {
+	const up = `${members.filter((member) => !member.down).length} of ${plural(members.length, "node")} up`;
+	if (physical) return status?.primary_id ? `${up} · timeline ${status.term ?? 0}` : up;
+	return `${leaderId ? `Node ${leaderId} leads` : "No leader"} · ${up} · slot ${count(status?.chosen_slot ?? 0)}`;
 }
 
 /** @param {Member} member */
@@ -59,8 +56,16 @@ function promotion(cluster, { id, row, down, wal }) {
  * @param {Member} member
  */
 function nodeRow(cluster, member) {
-	const { id, row, status } = member;
+	const { id, row, status, host } = member;
 	const applied = status?.applied_slot ?? row.applied_slot;
+	const details = cluster.physical
+		? [visible(host || "–"), progress(member), ...failoverCells(member)]
+		: [
+				visible(row.address || "–"),
+				applied === null ? "–" : count(applied),
+				progress(member),
+				status?.role ? bytes(status.log_bytes) : "–",
+			];
 	const actions = [
 		promotion(cluster, member),
 		cluster.may("paxos_remove_node") && button("Remove", () => removeNode(id), { "aria-label": `Remove node ${id}` }),
@@ -68,12 +73,9 @@ function nodeRow(cluster, member) {
 	return {
 		cells: [
 			h("b", {}, `Node ${id}`),
-			[badge(member.role, member.tone), member.primary && badge("Primary")],
+			[badge(member.role, member.tone), member.primary && !cluster.physical && badge("Primary")],
 			visible(row.zone ?? "–"),
-			visible(row.address || "–"),
-			applied === null ? "–" : count(applied),
-			progress(member),
-			status?.role ? bytes(status.log_bytes) : "–",
+			...details,
 			actions,
 		],
 	};
@@ -87,17 +89,15 @@ function nodesCard(cluster) {
 	];
 	const rows = cluster.members.map((member) => nodeRow(cluster, member));
 	/** @type {[string, string?][]} */
-	const columns = [
-		["Node"],
-		["Role"],
-		["Zone"],
-		["Peer address", "mono"],
-		["Applied", "number"],
-		["Lag", "number"],
-		["Log", "number"],
-		["Actions", "actions"],
-	];
-	return card("Nodes", tools, table(columns, rows));
+	const details = cluster.physical
+		? [["Host", "mono"], ["Lag", "number"], ...FAILOVER_COLUMNS]
+		: [
+				["Peer address", "mono"],
+				["Applied", "number"],
+				["Lag", "number"],
+				["Log", "number"],
+			];
+	return card("Nodes", tools, table([["Node"], ["Role"], ["Zone"], ...details, ["Actions", "actions"]], rows));
 }
 
 /** @param {Cluster} cluster */
@@ -128,8 +128,8 @@ function contents(cluster) {
 		card(title, h("span", { class: "muted" }, summary(cluster)), picture(cluster)),
 		card(
 			"Activity",
-			h("span", { class: "muted" }, `key calls${cluster.physical ? "" : " and commits"}, on all nodes`),
-			charts(),
+			h("span", { class: "muted" }, cluster.physical ? "in all databases" : "key calls and commits, on all nodes"),
+			charts(cluster.physical),
 		),
 	);
 	if (cluster.status?.term) return [primaryCard(cluster), findings, overview, nodesCard(cluster)];

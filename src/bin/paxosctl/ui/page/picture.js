@@ -78,10 +78,12 @@ function caption({ lag, transfer, down, status, succession, wal }) {
  * @param {boolean} crowded
  */
 function node({ member, x, y }, crowded) {
-	const { id, role, tone, primary, transfer, row } = member;
+	const { id, role, tone, primary, host, transfer, row } = member;
 	const [width, height] = crowded ? [112, 54] : [136, 62];
 	const [left, top] = [-width / 2, -height / 2];
-	const tags = [primary && "primary", row.zone && visible(row.zone, 16)].filter(Boolean).join(" · ");
+	const tags = [host ? visible(host, 28) : primary && "primary", row.zone && visible(row.zone, 16)]
+		.filter(Boolean)
+		.join(" · ");
 	return svg(
 		"g",
 		{ class: `node ${tone}`, transform: `translate(${x} ${y})`, "data-node": id, "data-role": role },

@@ -1,5 +1,6 @@
 // The card that leads the Cluster view in primary mode: who serves, who could take over, which sessions are relayed, and how
-// recent the backups are. In physical mode, the retained WAL and its archiving take the place of the backups.
+// recent the backups are. In physical mode, the retained WAL and its archiving take the place of the backups, and the
+// table is part of the Nodes card.
 
 import { badge, card, h, table } from "./dom.js";
 import { bytes, count, duration, plural, visible } from "./format.js";
@@ -57,23 +58,29 @@ function physicalFacts(members) {
 function readiness({ primary, down, succession }) {
 	if (primary) return badge("Primary", down ? "bad" : "accent");
 	if (!succession) return "Unknown";
-	if (succession.obstacle) return [badge("Cannot take over", "warn"), ` ${succession.obstacle}`];
+	if (succession.obstacle)
+		return [badge("Cannot take over", "warn"), h("span", { class: "wrap" }, succession.obstacle)];
 	return succession.replay_lag_ms ? badge("Must catch up first", "warn") : badge("Can take over", "good");
 }
 
+/** @type {[string, string?][]} */
+export const FAILOVER_COLUMNS = [
+	["Failover"],
+	["Replay lag", "number"],
+	["Sessions", "number"],
+	["Of these, relayed", "number"],
+];
+
 /** @param {Member} member */
-function row(member) {
-	const { id, primary, server, succession } = member;
+export function failoverCells(member) {
+	const { primary, server, succession, wal } = member;
 	const lag = primary ? undefined : succession?.replay_lag_ms;
 	const sessions = server?.live ? server.samples.sessions : undefined;
-	return {
-		cells: [
-			h("b", {}, `Node ${id}`),
-			readiness(member),
-			typeof lag === "number" ? `${count(lag / 1000)} s` : "–",
-			...[sessions?.count, sessions?.relayed].map((n) => (n === undefined ? "–" : count(n))),
-		],
-	};
+	return [
+		primary && wal ? "–" : readiness(member),
+		typeof lag === "number" ? `${count(lag / 1000)} s` : "–",
+		...[sessions?.count, sessions?.relayed].map((n) => (n === undefined ? "–" : count(n))),
+	];
 }
 
 /** @param {Cluster} cluster */
@@ -81,13 +88,17 @@ export function primaryCard(cluster) {
 	const { members, status } = cluster;
 	const successors = members.filter(({ primary, succession }) => !primary && succession?.obstacle === null);
 	const otherwise = members.some(({ succession }) => succession) ? "None" : "Unknown";
+	const host = members.find(({ primary }) => primary)?.host;
 	return card(
 		"Primary and successors",
 		null,
 		h(
 			"dl",
 			{ class: "key-facts" },
-			fact("Primary", status?.primary_id ? `Node ${status.primary_id}` : "None"),
+			fact(
+				"Primary",
+				status?.primary_id ? `Node ${status.primary_id}${host ? ` at ${visible(host, 60)}` : ""}` : "None",
+			),
 			fact("Possible successors", successors.map(({ id }) => `Node ${id}`).join(", ") || otherwise),
 			cluster.physical
 				? physicalFacts(members)
@@ -97,9 +108,10 @@ export function primaryCard(cluster) {
 						relayFacts(members),
 					],
 		),
-		table(
-			[["Node"], ["Failover"], ["Replay lag", "number"], ["Sessions", "number"], ["Of these, relayed", "number"]],
-			members.map(row),
-		),
+		!cluster.physical &&
+			table(
+				[["Node"], ...FAILOVER_COLUMNS],
+				members.map((member) => ({ cells: [h("b", {}, `Node ${member.id}`), ...failoverCells(member)] })),
+			),
 	);
 }
