@@ -88,6 +88,12 @@ static void on_shmem_request(void)
 		RequestAddinShmemSpace(engine->shmem_size());
 }
 
+void hooks_request_shmem(void)
+{
+	next_shmem_request = shmem_request_hook;
+	shmem_request_hook = on_shmem_request;
+}
+
 static void on_shmem_startup(void)
 {
 	if (next_shmem_startup != NULL)
@@ -588,8 +594,7 @@ void hooks_install(void)
 	foreach_hook (engine, start_server)
 		engine->start_server();
 
-	next_shmem_request = shmem_request_hook;
-	shmem_request_hook = on_shmem_request;
+	hooks_request_shmem();
 	next_shmem_startup = shmem_startup_hook;
 	shmem_startup_hook = on_shmem_startup;
 

@@ -6,5 +6,7 @@
 
 /* Called once, while the library is preloaded.  Hooks of other extensions are still called. */
 extern void hooks_install(void);
+/* The part of that which a trial start needs. */
+extern void hooks_request_shmem(void);
 
 #endif /* PAXOSKV_HOOKS_H */

@@ -42,7 +42,13 @@ void _PG_init(void)
 		return;
 	paxoskv_settings_define();
 	readiness_define();
-	if (trial_begin() || IsBinaryUpgrade || !engines_choose())
+	if (trial_is_running())
+	{
+		paxoskv_settings_check();
+		hooks_request_shmem();
+		return;
+	}
+	if (IsBinaryUpgrade || !engines_choose())
 		return;
 	paxoskv_settings_check();
 	/* Physical mode has more reasons to restart, and prepares for them itself. */

@@ -28,6 +28,7 @@
 #include "physical/statements.h"
 #include "physical/switchover.h"
 #include "physical/tablespaces.h"
+#include "store/client/client.h"
 #include "store/shared/settings.h"
 
 /* ---------------------------------------------------------------- the store */
@@ -49,7 +50,6 @@ const Controller physical_controller = {
 	.folded_slot = board_folded_slot,
 	.has_earlier_keys = board_has_earlier_keys,
 	.read_term = board_read_term,
-	.await_keys = readers_await_keys,
 };
 
 /* ---------------------------------------------------------------- hooks */
@@ -61,6 +61,7 @@ bool physical_stays_inactive(void)
 
 static void start_server(void)
 {
+	client_await_keys = readers_await_keys;
 	postmaster_start();
 	receiver_install();
 	replay_install();

@@ -13,7 +13,7 @@ extern void readers_check_statement(void);
 /* At the login, and after each statement, which may have changed the setting. */
 extern void readers_follow_setting(void);
 
-/* See Controller.await_keys. */
+/* See client_await_keys. */
 extern void readers_await_keys(void);
 
 extern void readers_note_utility(const Utility *utility);

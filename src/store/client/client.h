@@ -103,6 +103,8 @@ extern bool client_try_sync(uint64 deadline);
 extern bool client_try_read_index(uint64 deadline, uint64 *slot);
 /* U42: on a standby in physical mode, waits for what the level must see, and returns READ_LOCAL.  Elsewhere it returns the level. */
 extern ReadLevel client_await_standby(ReadLevel level);
+/* U42: physical mode sets this.  It waits until a standby's tables have all acknowledged commands, or raises an error. */
+extern void (*client_await_keys)(void);
 /* Waits until this node has applied the slot, but gives up at the deadline, or as soon as apply cannot go on.  Returns false if the tables may lack it. */
 extern bool client_try_await_applied(uint64 slot, uint64 deadline);
 /* Waits briefly until the applied slot covers all that this node has committed as the primary (M45).  Never fails. */

@@ -12,7 +12,6 @@
 #include "store/client/client.h"
 #include "store/client/request.h"
 #include "pg_compat.h"
-#include "store/engine/controller.h"
 #include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
 
@@ -224,13 +223,15 @@ uint64 client_wait_for_read(ReadLevel level)
 	return wait_counted(kind_of(level), &(Wanted){.level = level, .bucket = ANY_KEY}, 0, false);
 }
 
+void (*client_await_keys)(void) = NULL;
+
 ReadLevel client_await_standby(ReadLevel level)
 {
-	if (level == READ_LOCAL || !paxoskv_physical || !RecoveryInProgress())
+	if (level == READ_LOCAL || client_await_keys == NULL || !RecoveryInProgress())
 		return level;
 	client_require_preloaded();
 	client_require_database();
-	controller->await_keys();
+	client_await_keys();
 	return READ_LOCAL;
 }
 

@@ -25,7 +25,6 @@
 #include "store/configuration/document.h"
 #include "store/configuration/trial.h"
 #include "store/shared/settings.h"
-#include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
 /* Base backups and pg_rewind skip names that begin with "pgsql_tmp". */
@@ -35,25 +34,9 @@
 #define COMMAND "\"$" TRIAL "\" -D " DIRECTORY " -c log_line_prefix= -C shared_memory_size 2>&1 </dev/null"
 #define LOADED "paxoskv is loaded"
 
-static shmem_request_hook_type next_shmem_request;
-
-static void request_shmem(void)
+bool trial_is_running(void)
 {
-	if (next_shmem_request != NULL)
-		next_shmem_request();
-	shmem_request_space();
-}
-
-bool trial_begin(void)
-{
-	if (getenv(TRIAL) == NULL)
-		return false;
-	paxoskv_settings_check();
-	next_shmem_request = shmem_request_hook;
-	shmem_request_hook = request_shmem;
-	(void) puts(LOADED);
-	(void) fflush(stdout);
-	return true;
+	return getenv(TRIAL) != NULL && puts(LOADED) >= 0 && fflush(stdout) == 0;
 }
 
 /* ---------------------------------------------------------------- the settings after the change */

@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-/* For _PG_init().  If this returns true, it has reported that paxoskv is loaded, and the library must do nothing else. */
-extern bool trial_begin(void);
+/* For _PG_init().  If this returns true, it has reported that paxoskv is loaded, and the library must change no file. */
+extern bool trial_is_running(void);
 
 #endif /* PAXOSKV_CONFIGURATION_TRIAL_H */

@@ -91,10 +91,9 @@ static void install_latest(Job *job)
 	const char *problem = try_step(install, job);
 
 	if (problem[0] != '\0')
-		ereport(WARNING,
-				(errcode(ERRCODE_CONFIG_FILE_ERROR),
-				 errmsg("paxoskv could not apply version " UINT64_FORMAT " of the shared configuration: %s",
-						job->latest->version, problem)));
+		ereport(WARNING, (errcode(ERRCODE_CONFIG_FILE_ERROR),
+						  errmsg("paxoskv could not apply version %llu of the shared configuration: %s",
+								 (unsigned long long) job->latest->version, problem)));
 	else if (job->needs_reload)
 		ereport(LOG, (errmsg("paxoskv has written version " UINT64_FORMAT " of the shared configuration",
 							 job->latest->version)));

@@ -47,8 +47,6 @@ typedef struct Controller
 	bool (*has_earlier_keys)(void);
 	/* In any process.  Returns the primary of the latest term, or 0. */
 	uint32 (*read_term)(uint64 *term);
-	/* U42: in a backend of a standby.  Waits until its tables have all acknowledged commands, or raises an error. */
-	void (*await_keys)(void);
 } Controller;
 
 /* Defined in src/engines.c.  It is NULL unless the server runs in physical mode. */

@@ -5,6 +5,7 @@ require 'active_record'
 require 'yaml'
 
 ActiveRecord::Base.configurations = YAML.safe_load(File.read(ARGV[0]), aliases: true)
+ActiveRecord::Base.establish_connection # as Rails does at its start
 
 class ApplicationRecord < ActiveRecord::Base
   self.abstract_class = true

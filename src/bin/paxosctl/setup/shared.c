@@ -146,7 +146,7 @@ static enum exit_status list_settings(struct setup *setup)
 		" SELECT name, value, " NODES_WITH("overridden") " AS overridden_on, " NODES_WITH(
 			"pending_restart") " AS restart_pending_on FROM (SELECT " NAME " AS name, " VALUE
 							   " AS value FROM " LATEST ", unnest(settings) AS setting) AS settings WHERE "
-														"lower($1) IN ('', name) ORDER BY 1";
+							   "lower($1) IN ('', name) ORDER BY 1";
 
 	return show(setup, text, setup->arguments->count > 0 ? setup->arguments->words[0] : "");
 }
