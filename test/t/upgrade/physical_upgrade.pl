@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use PaxosKV::Ctl;
 use PaxosKV::Health;
 use PaxosKV::Physical;
 use PaxosKV::Workload;
@@ -36,6 +37,9 @@ sub refuses
 
 $workload->start;
 go_on();
+my $ctl = PaxosKV::Ctl->new($cluster);
+$ctl->{program} = 'paxosctl';    # The current version is first in PATH.
+like(join('|', $ctl->run($_)), qr/^0\|.* \| primary .*\(3 rows\)/s, "the current paxosctl shows the $_ of 0.6.0") for 'status', 'nodes';
 upgrade(2);
 comes_to_be_healthy($cluster, $_, "node $_ expects no test logins from or at a node of 0.6.0") for 1, 2;
 switch_over(2, 'a primary of 0.6.0 hands over to an upgraded node');
