@@ -84,7 +84,7 @@ test("physical: the charts count the application's commits in any database, and 
 	await eventually(async () => parseFloat(await rate("Write transactions per second")) > 15);
 	assert.match(await rate("WAL per second"), /^[1-9]/);
 	writer.kill();
-	// The cluster itself commits up to three times a second.
+	// The cluster itself commits a few times a second.
 	await eventually(async () => parseFloat(await rate("Write transactions per second")) < 4);
 });
 
