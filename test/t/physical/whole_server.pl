@@ -34,7 +34,8 @@ my ($writer, $watcher) = map { $cluster->wire($_) } 2, 3;
 my $revision = ask($writer, "SELECT paxos_put('k', 'one')");
 is(ask($watcher, "SELECT paxos_get('k')"), 'one', 'keys work through standbys');
 $cluster->is_everywhere("SELECT paxos_get('k', consistency => 'local')", 'one', '... which can also read them locally');
-like($cluster->try(2, "SELECT paxos_get('k')")->{err}, qr/not relayed to the primary/, '... but only locally, in a session that stays there');
+is($cluster->query(2, "SELECT paxos_get('k')"), 'one', 'a session that stays there can read them');
+like($cluster->try(2, "SELECT * FROM paxos_history('k')")->{err}, qr/not relayed to the primary/, '... but not their histories');
 
 # ---------------------------------------------------------------- a switchover
 

@@ -13,7 +13,7 @@ my @pinning = qw(
   pg_backup_start pg_backup_stop setseed
   pg_copy_logical_replication_slot pg_copy_physical_replication_slot pg_create_logical_replication_slot pg_create_physical_replication_slot
   pg_replication_origin_session_reset pg_replication_origin_session_setup pg_replication_origin_xact_reset pg_replication_origin_xact_setup
-  pg_nextoid pg_promote pg_stop_making_pinned_objects pg_sync_replication_slots plpgsql_validator);
+  pg_nextoid pg_stop_making_pinned_objects pg_sync_replication_slots plpgsql_validator);
 
 my $cluster = PaxosKV::Physical->new(nodes => 1, conf => "paxoskv.relay_roles = 'boss'\n");
 $cluster->query(1, 'CREATE ROLE boss LOGIN SUPERUSER');
@@ -44,7 +44,7 @@ for my $call (@calls)
 	undef $wire;
 }
 my %exists = map { $_->[0] => 1 } @calls;
-is(join("\n", @errors), '', 'all of them can be used');
+like(join("\n", @errors), qr/\ASELECT pg_promote\(.*: 0A000\z/, 'all of them can be used, except that only the voters promote a node');
 is(join(' ', sort keys %pins), join(' ', sort grep { $exists{$_} } @pinning), 'only the expected ones pin a session');
 
 done_testing();
