@@ -62,6 +62,7 @@ void configuration_plan(struct setup *setup, const struct node_spec *node)
 	settings_plan_tls(setup, files);
 	if (node->members != NULL)
 		settings_plan_copies(setup, node);
+	settings_plan_shared(setup, node);
 	if (node->is_physical)
 		plan_physical_mode(setup, node);
 	/* An interrupted join leaves the member's settings pending. */

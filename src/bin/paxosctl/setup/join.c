@@ -68,9 +68,6 @@ static void connect_to_member(struct setup *setup)
 
 static void check_versions(struct setup *setup)
 {
-	const PGresult *extensions =
-		sql_rows(&setup->member, "SELECT extname, extversion FROM pg_extension WHERE ('e', extname) IN "
-								 "(TABLE paxoskv.replicated_objects)");
 	int own = PQserverVersion(setup->local.server) / 10000;
 	int theirs = PQserverVersion(setup->member.server) / 10000;
 
@@ -82,7 +79,6 @@ static void check_versions(struct setup *setup)
 		setup_fail("this server has paxoskv " VERSION ", but the cluster has %s\nHINT:  Install the same "
 				   "version, or first finish the cluster's upgrade.",
 				   setup->member.version);
-	require_extensions(&setup->local, "this server", extensions);
 }
 
 static void warn_about_roles(struct setup *setup)
@@ -320,7 +316,7 @@ static void update_join_file(struct setup *setup, const struct node_spec *node, 
 	const char *path = setup->arguments->words[0];
 	bool is_writable;
 
-	if (strstr(addresses, own) == NULL)
+	if (strstr(keep_format(",%s,", addresses), keep_format(",%s,", own)) == NULL)
 		addresses = keep_format("%s,%s", addresses, own);
 	local_act_as_caller(true);
 	is_writable = join_file_is_writable(path);
@@ -380,6 +376,7 @@ static enum exit_status join_new_server(struct setup *setup, struct node_spec no
 		standby_check(setup, &node);
 	else
 		warn_about_roles(setup);
+	dependencies_check(setup, &node);
 	make_plan(setup, &node);
 	network_check_own(setup, node.address);
 	if (!plan_confirm(setup, describe_steps(setup, &node, replaces), true))

@@ -48,20 +48,23 @@ void prepare_admin_login(struct connection *connection, struct address address, 
 	prepare_login(connection, address_text(address_parse(address_text(address))), database, password);
 }
 
-/* Until a node has published its address, this assumes that all use the same port. */
+/* The port of a member that is down, or whose extension predates 0.7.0, may be unknown.  It is then taken to be that of this one. */
 const char *list_sql_addresses(struct connection *member)
 {
 	return sql_value(
 		member,
-		keep_format(
-			"SELECT string_agg(address, ',' ORDER BY id) FROM (SELECT min(node_id) AS id, "
-			"coalesce(nullif((%s), ''),"
-			" regexp_replace(n.address, '\\d+$', current_setting('port'))) AS address FROM paxoskv.nodes AS n"
-			" WHERE state <> 'leaving' GROUP BY 2) AS members",
-			sql_is_physical(member)
-				? "SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = n.node_id"
-				: "SELECT split_part(value, E'\\n', 1) FROM paxoskv.kv WHERE partition = "
-				  "'paxoskv:cluster' AND key = 'primary/node/' || n.node_id"));
+		keep_format("SELECT string_agg(address, ',' ORDER BY id) FROM (SELECT min(node_id) AS id, "
+					"coalesce(nullif((%s), ''),"
+					" regexp_replace(n.address, '\\d+$', coalesce((%s), current_setting('port')))) AS "
+					"address FROM paxoskv.nodes AS n"
+					" WHERE state <> 'leaving' GROUP BY 2) AS members",
+					sql_is_physical(member)
+						? "SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = n.node_id"
+						: "SELECT split_part(value, E'\\n', 1) FROM paxoskv.kv WHERE partition = "
+						  "'paxoskv:cluster' AND key = 'primary/node/' || n.node_id",
+					sql_is_true(member, "SELECT to_regclass('paxoskv.stat_configuration') IS NOT NULL")
+						? "SELECT port::text FROM paxoskv.stat_configuration WHERE node_id = n.node_id"
+						: "NULL"));
 }
 
 /* ---------------------------------------------------------------- writing */

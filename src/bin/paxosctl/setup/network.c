@@ -182,6 +182,22 @@ static bool resolves_differently_here(const char *host)
 	return host_is_loopback(number);
 }
 
+const char *network_listen_address(struct setup *setup, const char *host)
+{
+	int listener = resolves_differently_here(host) ? -1 : listen_on(host, "0");
+	struct sockaddr_storage own;
+	socklen_t length = sizeof own;
+	char number[NI_MAXHOST];
+
+	if (listener >= 0 && close(listener) == 0)
+		return host;
+	setup_check(getsockname(PQsocket(setup->member.server), (struct sockaddr *) &own, &length) == 0 &&
+					getnameinfo((struct sockaddr *) &own, length, number, sizeof number, NULL, 0,
+								NI_NUMERICHOST) == 0,
+				"find the address of", host);
+	return keep_format("%s", number);
+}
+
 void network_check_sql_port(struct setup *setup, const char *host)
 {
 	struct address address = address_for_sql(setup, host);

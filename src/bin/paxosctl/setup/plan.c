@@ -111,7 +111,8 @@ void plan_line(struct setup *setup, const char *path, const char *line,
 
 	text += find_offset(text);
 	plan_show_line(setup, path, '+', line);
-	plan_splice(setup, path, text, text, keep_format("%s" ADDED_MARK "\n", line));
+	plan_splice(setup, path, text, text,
+				keep_format("%s%s\n", line, strstr(line, SHARED_RULE_MARK) != NULL ? "" : ADDED_MARK));
 }
 
 void plan_signal(struct setup *setup, const char *name)

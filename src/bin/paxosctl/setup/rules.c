@@ -1,8 +1,10 @@
 /*
  * rules.c - plans the changes to a server's pg_hba.conf and pg_ident.conf.
  */
+#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "say.h"
 #include "setup.h"
@@ -110,11 +112,11 @@ void rules_plan_clients(struct setup *setup, const struct node_spec *node)
 
 /* ---------------------------------------------------------------- copying a member's rules */
 
-/* Returns the file and line of each rule for remote clients, in order. */
+/* Returns the file and line of each rule, in order. */
 static const PGresult *find_rules(struct connection *server)
 {
 	return sql_rows(server,
-					"SELECT " RULE_FILE ", line_number FROM pg_hba_file_rules AS r WHERE type <> 'local'");
+					"SELECT " RULE_FILE ", line_number FROM pg_hba_file_rules AS r WHERE type IS NOT NULL");
 }
 
 static const char *skip_to_line(const char *text, const char *number)
@@ -122,6 +124,13 @@ static const char *skip_to_line(const char *text, const char *number)
 	for (int i = atoi(number); i > 1 && strchr(text, '\n') != NULL; i--)
 		text = strchr(text, '\n') + 1;
 	return text;
+}
+
+/* Returns the line if it is a shared rule, whose comment the server needs to recognize it.  Otherwise returns NULL. */
+static const char *shared_rule(const char *line)
+{
+	line = next_item(&line, '\n');
+	return line != NULL && strstr(line, SHARED_RULE_MARK) != NULL ? line : NULL;
 }
 
 /* Returns those rules as they are written, one per line. */
@@ -138,7 +147,8 @@ static const char *read_rules(struct connection *server)
 		if (i == 0 || strcmp(PQgetvalue(rows, i, 0), PQgetvalue(rows, i - 1, 0)) != 0)
 			text = sql_read_file(server, PQgetvalue(rows, i, 0));
 		line = skip_to_line(text, PQgetvalue(rows, i, 1));
-		rules = keep_format("%s%s\n", rules, rules_next(&line));
+		rules =
+			keep_format("%s%s\n", rules, shared_rule(line) != NULL ? shared_rule(line) : rules_next(&line));
 	}
 	return rules;
 }
@@ -170,42 +180,90 @@ static void copy_user_maps(struct setup *setup)
 		plan_line(setup, sql_setting(&setup->local, "ident_file"), PQgetvalue(rows, i, 0), strlen);
 }
 
-/* Outside physical mode, the server keeps its other databases, whose clients must be neither locked out nor added to. */
-static bool copy_only_our_rules(struct setup *setup, const struct node_spec *node, const char *rules)
+/*
+ * Returns a rule that keeps this command's own login working, or "" if the member's rules certainly admit it.  Peer authentication
+ * grants nothing to the server's user, who can change the rules anyway.
+ */
+static const char *keep_own_login(struct setup *setup)
 {
-	const char *other = sql_value(&setup->local,
-								  "SELECT min(datname::text) FROM pg_database WHERE NOT datistemplate AND "
-								  "datname NOT IN ('postgres', $1)",
-								  node->database);
+	static const char first_match[] =
+		"SELECT concat(auth_method, (SELECT string_agg(format(' \"%s\"', o), '') FROM unnest(options) AS o)),"
+		" database = '{all}' AND user_name && ARRAY['all', $1] FROM pg_hba_file_rules WHERE type = 'local'"
+		" AND CASE WHEN $2::boolean THEN user_name && ARRAY['all', $1] AND database && '{all,postgres}'"
+		" ELSE (user_name && ARRAY['all', $1] OR user_name::text ~ '[+/]') AND database <> '{replication}' "
+		"END LIMIT 1";
+	const char *role = sql_value(&setup->local, "SELECT session_user");
+	const PGresult *theirs = sql_rows(&setup->member, first_match, role, "false");
+	const struct passwd *user = getpwuid(geteuid());
+	const char *method = user != NULL && strcmp(user->pw_name, role) == 0
+							 ? "peer"
+							 : sql_value(&setup->local, first_match, role, "true");
+
+	if (method[0] == '\0' ||
+		(PQntuples(theirs) > 0 && PQgetvalue(theirs, 0, 1)[0] == 't' &&
+		 (strcmp(first_value(theirs), method) == 0 || strcmp(first_value(theirs), "trust") == 0)))
+		return "";
+	return keep_format("local all %s %s\n", quote_name(role), method);
+}
+
+/* Outside physical mode, the server keeps its other databases, whose clients must be neither locked out nor added to.  Returns one, or "". */
+static const char *find_other_database(struct setup *setup, const struct node_spec *node)
+{
+	static const char text[] = "SELECT min(datname::text) FROM pg_database WHERE NOT datistemplate AND "
+							   "datname NOT IN ('postgres', $1)";
+
+	return node->is_physical ? "" : sql_value(&setup->local, text, node->database);
+}
+
+const char *rules_read_copies(struct setup *setup, const struct node_spec *node)
+{
+	const char *rules = read_rules(&setup->member);
+	const char *local = rules;
+
+	if (find_other_database(setup, node)[0] != '\0')
+		return "";
+	while (*local != '\0' && strncmp(local, "local", strlen("local")) != 0)
+		local = strchr(local, '\n') + 1;
+	return keep_format("%.*s%s%s", (int) (local - rules), rules, keep_own_login(setup), local);
+}
+
+/* The server adds the shared rules by itself, once it is a member. */
+static void copy_only_our_rules(struct setup *setup, const char *other)
+{
+	const char *rules = read_rules(&setup->member);
 	const char *reversed = "";
 
-	if (node->is_physical || other[0] == '\0')
-		return false;
+	if (strcmp(rules, read_rules(&setup->local)) == 0)
+		return;
 	complain(
 		"WARNING:  this server keeps its own rules in pg_hba.conf, because it also has the database \"%s\"\n"
 		"HINT:  Copy any rules that the application needs. \"paxosctl health\" reports differences.",
 		other);
 	for (const char *rule; (rule = next_item(&rules, '\n')) != NULL;)
-		if (strstr(rule, DBA_ROLE) != NULL || strstr(rule, RELAY_ROLE) != NULL)
+		if (shared_rule(rule) != NULL)
+			continue;
+		else if (strstr(rule, DBA_ROLE) != NULL || strstr(rule, RELAY_ROLE) != NULL)
 			reversed = keep_format("%s\n%s", rule, reversed);
 		else if (strstr(rule, "+" APPLICATION_ROLE) != NULL)
 			plan_rule(setup, rule, end_of_rules);
 	for (const char *rule; (rule = next_item(&reversed, '\n')) != NULL;)
 		plan_rule(setup, rule, start_of_rules);
-	return true;
 }
 
-/* A rule of this server's own would admit or reject other clients than the cluster does. */
+/* A rule of this server's own would admit or reject other clients than the cluster does.  So would a local one, through the relay. */
 static void copy_rules(struct setup *setup, const struct node_spec *node)
 {
-	const char *rules = read_rules(&setup->member);
+	const char *rules = rules_read_copies(setup, node);
 
 	copy_user_maps(setup);
-	if (strcmp(rules, read_rules(&setup->local)) == 0 || copy_only_our_rules(setup, node, rules))
-		return;
-	disable_rules(setup, find_rules(&setup->local));
-	for (const char *rule; (rule = next_item(&rules, '\n')) != NULL;)
-		plan_line(setup, sql_setting(&setup->local, "hba_file"), rule, strlen);
+	if (rules[0] == '\0')
+		copy_only_our_rules(setup, find_other_database(setup, node));
+	else if (strcmp(rules, read_rules(&setup->local)) != 0)
+	{
+		disable_rules(setup, find_rules(&setup->local));
+		for (const char *rule; (rule = next_item(&rules, '\n')) != NULL;)
+			plan_line(setup, sql_setting(&setup->local, "hba_file"), rule, strlen);
+	}
 }
 
 /* ---------------------------------------------------------------- the whole node */

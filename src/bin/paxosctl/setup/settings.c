@@ -2,7 +2,8 @@
  * settings.c - plans the changes to a server's settings.
  *
  * A setting that the user has made is changed in its own place.  All others go into one file, which postgresql.conf includes first, so that
- * whatever the user sets later overrides it.
+ * whatever the user sets later overrides it.  But what a member has from ALTER SYSTEM or the shared settings stays in that layer, so that
+ * the same change has the same effect on all nodes.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +18,7 @@
 #define WORKER_SLOTS_MIN (DEFAULT_WORKER_SLOTS + WORKER_SLOTS)
 #define OWN_FILE "paxoskv.conf"
 #define OWN_HEADER "# Written by paxosctl.  Settings in any other file override these.\n"
+#define COPY_MARK "\t# copied from " SHARED_SETTINGS_FILE "\n"
 /* The settings that tie a server to its cluster. */
 #define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|secret_file)"
 /* Physical mode overrides these.  On a plain server they could stop a recovery early, or make commits wait. */
@@ -26,7 +28,7 @@
 /* These describe the machine, or its place among other servers. */
 #define UNCOPIED_SETTINGS                                                                                    \
 	"^(" NODE_SETTINGS "|" REPLICATION_SETTINGS                                                              \
-	"|paxoskv[.](relay_roles|sql_address|tls|suspend_at)|.*(file|_dir|_directory)|port|listen_addresses|"    \
+	"|paxoskv[.](sql_address|tls|suspend_at)|.*(file|_dir|_directory)|port|listen_addresses|"                \
 	"unix_socket_.*|cluster_name|dynamic_shared_memory_type|ssl|ssl_passphrase_.*)$"
 
 /* ---------------------------------------------------------------- lines */
@@ -95,6 +97,8 @@ static void replace_line(struct setup *setup, const char *path, const char *name
 	bool is_own_file = strcmp(path, own_file(setup)) == 0;
 	const char *lines = "";
 
+	if (value != NULL && has_controls(value))
+		setup_fail("the value of %s must not contain control characters", name);
 	if (old != NULL)
 		plan_show_line(setup, path, '-', describe_line(name, old));
 	if (old != NULL && !is_own_file && strstr(old, ADDED_MARK) == NULL)
@@ -137,20 +141,23 @@ static void plan_own_file(struct setup *setup)
 
 /* ---------------------------------------------------------------- one setting */
 
+/* The user's own command may start the server without that option. */
+static void check_not_on_command_line(struct setup *setup, const char *name, const char *value)
+{
+	if (setup->arguments->option[OPTION_RESTART_COMMAND] == NULL &&
+		sql_is_true(&setup->local, "SELECT source = 'command line' FROM pg_settings WHERE lower(name) = $1",
+					name))
+		setup_fail("%s is set on the server's command line\nHINT:  Remove it there, or change it to \"%s\".",
+				   name, value);
+}
+
 static void plan_setting(struct setup *setup, const char *name, const char *value)
 {
 	const char *file;
 
 	if (strcmp(local_configured(setup, name), value) == 0)
 		return;
-	if (has_controls(value))
-		setup_fail("the value of %s must not contain control characters", name);
-	/* The user's own command may start the server without that option. */
-	if (setup->arguments->option[OPTION_RESTART_COMMAND] == NULL &&
-		sql_is_true(&setup->local, "SELECT source = 'command line' FROM pg_settings WHERE lower(name) = $1",
-					name))
-		setup_fail("%s is set on the server's command line\nHINT:  Remove it there, or change it to \"%s\".",
-				   name, value);
+	check_not_on_command_line(setup, name, value);
 	file = find_file(setup, name);
 	if (!setup->is_leaving)
 		plan_own_file(setup);
@@ -164,13 +171,6 @@ static void plan_setting(struct setup *setup, const char *name, const char *valu
 static void plan_path_setting(struct setup *setup, const char *name, const char *path)
 {
 	plan_setting(setup, name, portable_path(setup, path));
-}
-
-static void plan_restart_setting(struct setup *setup, const char *name, const char *value)
-{
-	plan_setting(setup, name, value);
-	if (strcmp(sql_setting(&setup->local, name), value) != 0)
-		plan_restart(setup);
 }
 
 static bool is_item(const char *item, const char *wanted)
@@ -190,65 +190,230 @@ static const char *with_item(const char *list, const char *wanted)
 
 /* ---------------------------------------------------------------- a member's settings */
 
-/* Outside physical mode, each node has a WAL of its own, and so needs an archive of its own. */
+/* A setting's values on the member.  Each is NULL if that layer has none. */
+struct layers
+{
+	const char *file;
+	const char *automatic;
+	const char *shared;
+};
+
+#define VALUE_IN(layer) "(array_agg(setting ORDER BY seqno DESC) FILTER (WHERE layer = '" layer "'))[1]"
+
+/* Outside physical mode, each node has a WAL of its own, and so needs an archive of its own.  What overrides a shared setting is the member's own too. */
 const PGresult *settings_read_members(struct setup *setup, bool is_physical)
 {
 	return sql_rows(&setup->member,
-					"SELECT DISTINCT ON (1) lower(name), setting FROM pg_file_settings"
-					" WHERE name !~* '" UNCOPIED_SETTINGS "' AND ($1::boolean OR name !~* '^archive_')"
-					" ORDER BY 1, seqno DESC",
+					"WITH lines AS (SELECT lower(name) AS name, setting, seqno, " SETTING_LAYER
+					" AS layer FROM pg_file_settings)"
+					" SELECT name, " VALUE_IN("file") ", " VALUE_IN("automatic") ", " VALUE_IN(
+						"shared") " FROM lines AS l"
+								  " WHERE layer = 'shared' OR name !~ '" UNCOPIED_SETTINGS
+								  "' AND ($1::boolean OR name !~ '^archive_')"
+								  " AND NOT EXISTS (SELECT FROM lines WHERE name = l.name AND layer = "
+								  "'shared' AND seqno < l.seqno)"
+								  " GROUP BY 1 ORDER BY 1",
 					is_physical ? "true" : "false");
+}
+
+static struct layers find_layers(const struct node_spec *node, const char *name)
+{
+	const char *values[3] = {0};
+
+	for (int i = 0; i < PQntuples(node->settings); i++)
+		for (int layer = 0; layer < 3 && strcmp(PQgetvalue(node->settings, i, 0), name) == 0; layer++)
+			values[layer] =
+				PQgetisnull(node->settings, i, layer + 1) ? NULL : PQgetvalue(node->settings, i, layer + 1);
+	return (struct layers){values[0], values[1], values[2]};
+}
+
+static const char *members_value(struct layers layers)
+{
+	return layers.shared != NULL ? layers.shared : layers.automatic != NULL ? layers.automatic : layers.file;
+}
+
+/* Whether the file's present line for the setting ends with that mark. */
+static bool has_mark(const char *file, const char *name, const char *mark)
+{
+	const char *line = find_line(read_required_file(file), name);
+
+	return line != NULL && strstr(keep_format("%s\n", next_item(&line, '\n')), mark) != NULL;
 }
 
 /* ALTER SYSTEM lets a smaller machine keep a value of its own.  But "leave" also puts its former cluster's secrets into that file. */
 static bool has_own_value(struct setup *setup, const char *name)
 {
 	const char *file = find_file(setup, name);
-	const char *line;
 
-	if (strcmp(basename(file), AUTOMATIC_FILE) != 0)
-		return false;
-	line = find_line(read_required_file(file), name);
-	return line != NULL && strstr(next_item(&line, '\n'), ADDED_MARK) == NULL;
+	return strcmp(basename(file), AUTOMATIC_FILE) == 0 && !has_mark(file, name, ADDED_MARK) &&
+		   !has_mark(file, name, COPY_MARK);
 }
 
-static const char *choose_value(struct setup *setup, const struct node_spec *node, const char *name)
+const char *settings_choose_value(struct setup *setup, const struct node_spec *node, const char *name)
 {
-	for (int i = 0; i < PQntuples(node->settings); i++)
-		if (strcmp(PQgetvalue(node->settings, i, 0), name) == 0 && !has_own_value(setup, name))
-			return PQgetvalue(node->settings, i, 1);
-	return local_configured(setup, name);
+	const char *value = members_value(find_layers(node, name));
+
+	return value != NULL && !has_own_value(setup, name) ? value : local_configured(setup, name);
 }
 
-static void warn_about_files(struct setup *setup)
+/* Sets or removes the line of ALTER SYSTEM, or the last one in the ordinary files. */
+static void plan_layer(struct setup *setup, const char *name, const char *value, bool is_automatic)
 {
-	const PGresult *rows =
-		sql_rows(&setup->member, "SELECT DISTINCT lower(name) FROM pg_file_settings"
-								 " WHERE name ~* '^(ssl_c(a|rl)_|krb_server)' AND setting <> ''");
+	const PGresult *row =
+		sql_rows(&setup->local,
+				 "SELECT sourcefile, setting FROM pg_file_settings WHERE lower(name) = $1 AND " SETTING_LAYER
+				 " = $2 ORDER BY seqno DESC LIMIT 1",
+				 name, is_automatic ? "automatic" : "file");
+	const char *file = first_value(row);
 
-	for (int i = 0; i < PQntuples(rows); i++)
-		if (find_file(setup, PQgetvalue(rows, i, 0))[0] == '\0')
-			complain("WARNING:  the cluster's servers set %s, but this one does not\n"
-					 "HINT:  Logins may depend on that file. Copy it here, and set it.",
-					 PQgetvalue(rows, i, 0));
+	if (file[0] == '\0'
+			? value == NULL
+			: value != NULL && strcmp(PQgetvalue(row, 0, 1), value) == 0 && !has_mark(file, name, COPY_MARK))
+		return;
+	if (!is_automatic)
+		plan_own_file(setup);
+	replace_line(setup,
+				 file[0] != '\0' ? file
+				 : is_automatic  ? local_path(setup, AUTOMATIC_FILE)
+								 : own_file(setup),
+				 name, value);
+}
+
+/* Gives a setting the member's layers, if there are any, with "value" in the one that takes effect. */
+static void plan_copy(struct setup *setup, const struct node_spec *node, const char *name, const char *value)
+{
+	struct layers layers = find_layers(node, name);
+	bool is_automatic = layers.automatic != NULL ||
+						(layers.shared != NULL && strcmp(layers.shared, value) != 0) ||
+						has_own_value(setup, name);
+	const char *in_file = is_automatic || layers.shared != NULL ? layers.file : value;
+
+	if (members_value(layers) == NULL)
+	{
+		plan_setting(setup, name, value);
+		return;
+	}
+	if (strcmp(local_configured(setup, name), value) != 0)
+		check_not_on_command_line(setup, name, value);
+	if (in_file != NULL)
+		plan_layer(setup, name, in_file, false);
+	plan_layer(setup, name, is_automatic ? value : NULL, true);
 }
 
 void settings_plan_copies(struct setup *setup, const struct node_spec *node)
 {
-	static const char planned[] =
-		" shared_preload_libraries max_worker_processes paxoskv.cluster_name paxoskv.database ";
+	static const char planned[] = " shared_preload_libraries max_worker_processes paxoskv.cluster_name "
+								  "paxoskv.database paxoskv.relay_roles ";
 
 	for (int i = 0; i < PQntuples(node->settings); i++)
 	{
 		const char *name = PQgetvalue(node->settings, i, 0);
 
 		if (strstr(planned, keep_format(" %s ", name)) == NULL)
-			plan_setting(setup, name, choose_value(setup, node, name));
+			plan_copy(setup, node, name, settings_choose_value(setup, node, name));
 	}
-	warn_about_files(setup);
+}
+
+/* ---------------------------------------------------------------- the shared settings */
+
+static const char *shared_file(const char *config_file)
+{
+	return keep_format("%s" SHARED_SETTINGS_FILE, directory_of(config_file));
+}
+
+/* Returns the offset of the line that includes the shared settings, or else the length of the text. */
+static size_t find_shared_include(const char *text)
+{
+	const char *found = strstr(text, "\n" SHARED_SETTINGS_INCLUDE);
+
+	return found != NULL ? (size_t) (found + 1 - text) : strlen(text);
+}
+
+/* pg_upgradecluster leaves that file behind.  So "leave" keeps it, but also puts marked copies of its lines into the files that are upgraded. */
+static void copy_shared_lines(struct setup *setup)
+{
+	const char *shared = shared_file(setup->config_file);
+	const PGresult *rows =
+		sql_rows(&setup->local, "SELECT lower(name) FROM pg_file_settings WHERE sourcefile = $1", shared);
+
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		const char *name = PQgetvalue(rows, i, 0);
+		const char *path = may_be_secret(name) ? local_path(setup, AUTOMATIC_FILE) : setup->config_file;
+		const char *text = plan_text(setup, path);
+		const char *line = find_line(plan_text(setup, shared), name);
+
+		if ((line = next_item(&line, '\n')) == NULL || strcmp(find_file(setup, name), shared) != 0 ||
+			strstr(text, keep_format("%s" COPY_MARK, line)) != NULL)
+			continue;
+		text += find_shared_include(text);
+		plan_show_line(setup, path, '+', describe_line(name, line));
+		plan_splice(setup, path, text, text, keep_format("%s" COPY_MARK, line));
+	}
+}
+
+/* In a cluster, those copies would outlast a reset of the shared setting.  Returns their lines. */
+static const char *remove_shared_lines(struct setup *setup, const char *path)
+{
+	const char *lines = "";
+
+	for (const char *text, *mark; (mark = strstr(text = plan_text(setup, path), COPY_MARK)) != NULL;)
+	{
+		const char *start = mark;
+
+		while (start > text && start[-1] != '\n')
+			start--;
+		lines = keep_format("%s%.*s\n", lines, (int) (mark - start), start);
+		plan_show_line(setup, path, '-', keep_format("%.*s = ...", (int) strcspn(start, " ="), start));
+		plan_splice(setup, path, start, mark + strlen(COPY_MARK), "");
+	}
+	return lines;
+}
+
+static const char *read_members_shared_file(struct setup *setup)
+{
+	const char *path = shared_file(sql_setting(&setup->member, "config_file"));
+
+	return sql_is_true(&setup->member, "SELECT size > 0 FROM pg_stat_file($1, true)", path)
+			   ? sql_read_file(&setup->member, path)
+			   : "";
+}
+
+/* A joining server gets the member's file.  The first node keeps its own, or restores it from the copies. */
+void settings_plan_shared(struct setup *setup, const struct node_spec *node)
+{
+	const char *path = shared_file(setup->config_file);
+	const char *copies = remove_shared_lines(setup, setup->config_file);
+	const char *secrets = remove_shared_lines(setup, local_path(setup, AUTOMATIC_FILE));
+	const char *old = plan_text(setup, path);
+	const char *text = node->members != NULL ? read_members_shared_file(setup)
+					   : old[0] != '\0'      ? old
+											 : keep_format("%s%s", copies, secrets);
+	const char *end = plan_text(setup, setup->config_file);
+
+	if (strcmp(text, old) != 0 && text[0] == '\0')
+		plan_removal(setup, path);
+	else if (strcmp(text, old) != 0)
+	{
+		plan_show_line(setup, path, '+', "the shared settings");
+		plan_splice(setup, path, old, old + strlen(old), text);
+	}
+	end += find_shared_include(end);
+	if (text[0] == '\0' || end[0] != '\0')
+		return;
+	plan_show_line(setup, setup->config_file, '+', SHARED_SETTINGS_INCLUDE);
+	plan_splice(setup, setup->config_file, end, end, SHARED_SETTINGS_INCLUDE "\n");
 }
 
 /* ---------------------------------------------------------------- a node's own settings */
+
+static void plan_restart_setting(struct setup *setup, const struct node_spec *node, const char *name,
+								 const char *value)
+{
+	plan_copy(setup, node, name, value);
+	if (strcmp(sql_setting(&setup->local, name), value) != 0)
+		plan_restart(setup);
+}
 
 static void check_no_remote_trust(struct setup *setup)
 {
@@ -263,13 +428,26 @@ static void check_no_remote_trust(struct setup *setup)
 				   line);
 }
 
+/* If the member listens only on certain addresses, this server must not be open on its other networks either. */
+static const char *listen_like_member(struct setup *setup, const char *configured, const char *host)
+{
+	const char *theirs = sql_setting(&setup->member, "listen_addresses");
+	const char *rest = theirs;
+
+	for (const char *item; (item = next_item(&rest, ',')) != NULL;)
+		if (item[strspn(item, "*0.:\"")] == '\0')
+			return theirs;
+	return with_item(configured, network_listen_address(setup, address_for_sql(setup, host).host));
+}
+
 /* Addresses that the user has chosen are kept, also if "leave" has closed the server since. */
-static const char *choose_listen_addresses(struct setup *setup, const char *host)
+static const char *choose_listen_addresses(struct setup *setup, const struct node_spec *node)
 {
 	static const char text[] =
 		"SELECT coalesce(nullif($1, ''), (SELECT setting FROM pg_file_settings WHERE lower(name) = "
 		"'listen_addresses' AND setting <> '' ORDER BY seqno DESC LIMIT 1))";
 	const char *configured = sql_value(&setup->local, text, local_configured(setup, "listen_addresses"));
+	const char *host = node->address.host;
 	const char *rest = configured;
 
 	for (const char *item; (item = next_item(&rest, ',')) != NULL;)
@@ -278,7 +456,7 @@ static const char *choose_listen_addresses(struct setup *setup, const char *host
 	if (host_is_loopback(host))
 		return with_item(configured, host);
 	check_no_remote_trust(setup);
-	return "*";
+	return node->members != NULL ? listen_like_member(setup, configured, host) : "*";
 }
 
 /*
@@ -290,7 +468,7 @@ static int choose_worker_slots(struct setup *setup, const struct node_spec *node
 	static const char has_standby[] =
 		"SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical')"
 		" OR EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walsender' AND datid IS NULL)";
-	int configured = atoi(choose_value(setup, node, "max_worker_processes"));
+	int configured = atoi(settings_choose_value(setup, node, "max_worker_processes"));
 	int wanted = configured + (adds_library ? WORKER_SLOTS : 0);
 	bool streams;
 
@@ -322,38 +500,40 @@ static int choose_worker_slots(struct setup *setup, const struct node_spec *node
 
 static void plan_server_settings(struct setup *setup, const struct node_spec *node)
 {
-	const char *libraries = choose_value(setup, node, "shared_preload_libraries");
+	const char *libraries = settings_choose_value(setup, node, "shared_preload_libraries");
 	/* A server that has left a cluster still has the slots. */
 	int slots = choose_worker_slots(setup, node,
 									with_item(libraries, "paxoskv") != libraries &&
 										find_file(setup, "paxoskv.tls")[0] == '\0');
 
 	local_check_libraries(setup, libraries);
-	plan_restart_setting(setup, "max_worker_processes", keep_format("%d", slots));
-	plan_restart_setting(setup, "shared_preload_libraries", with_item(libraries, "paxoskv"));
-	plan_restart_setting(setup, "listen_addresses", choose_listen_addresses(setup, node->address.host));
+	plan_restart_setting(setup, node, "max_worker_processes", keep_format("%d", slots));
+	plan_restart_setting(setup, node, "shared_preload_libraries", with_item(libraries, "paxoskv"));
+	plan_restart_setting(setup, node, "listen_addresses", choose_listen_addresses(setup, node));
 }
 
 void settings_plan_node(struct setup *setup, const struct node_spec *node)
 {
 	struct address listen = {host_is_loopback(node->address.host) ? node->address.host : "*",
 							 node->address.port};
+	const char *shared_roles = find_layers(node, "paxoskv.relay_roles").shared;
 
-	plan_restart_setting(setup, "paxoskv.cluster_name", node->cluster_name);
-	plan_restart_setting(setup, "paxoskv.database", node->database);
-	plan_restart_setting(setup, "paxoskv.node_id", node->id);
+	plan_restart_setting(setup, node, "paxoskv.cluster_name", node->cluster_name);
+	plan_restart_setting(setup, node, "paxoskv.database", node->database);
+	plan_restart_setting(setup, node, "paxoskv.node_id", node->id);
 	/* Either setting may have outlived an earlier data directory. */
-	plan_restart_setting(setup, "paxoskv.peers",
+	plan_restart_setting(setup, node, "paxoskv.peers",
 						 node->members != NULL ? ""
 											   : keep_format("%s=%s", node->id, address_text(node->address)));
-	plan_restart_setting(setup, "paxoskv.join", node->members != NULL ? node->members : "");
-	plan_restart_setting(setup, "paxoskv.listen", address_text(listen));
+	plan_restart_setting(setup, node, "paxoskv.join", node->members != NULL ? node->members : "");
+	plan_restart_setting(setup, node, "paxoskv.listen", address_text(listen));
 	if (node->is_physical)
-		plan_restart_setting(setup, "paxoskv.physical", "on");
-	plan_setting(setup, "paxoskv.relay_roles",
-				 node->members != NULL || node->is_physical
-					 ? node->relay_roles
-					 : with_item(node->relay_roles, "+" APPLICATION_ROLE));
+		plan_restart_setting(setup, node, "paxoskv.physical", "on");
+	plan_copy(setup, node, "paxoskv.relay_roles",
+			  shared_roles != NULL ? shared_roles
+			  : node->members != NULL || node->is_physical
+				  ? node->relay_roles
+				  : with_item(node->relay_roles, "+" APPLICATION_ROLE));
 	if (node->secret != NULL)
 		plan_path_setting(setup, "paxoskv.secret_file", local_credential(setup, "secret"));
 	plan_server_settings(setup, node);
@@ -376,18 +556,23 @@ void settings_plan_private_files(struct setup *setup)
 }
 
 /* Clients may be verifying the server's present certificate, unless that is Debian's placeholder. */
-void settings_plan_tls(struct setup *setup, struct tls_files files)
+bool settings_keep_certificate(struct setup *setup)
 {
 	const char *present = local_configured(setup, "ssl_cert_file");
-	bool has_ssl = sql_is_true(&setup->local, "SELECT $1::boolean", local_configured(setup, "ssl"));
 
+	return sql_is_true(&setup->local, "SELECT $1::boolean", local_configured(setup, "ssl")) &&
+		   strstr(present, "snakeoil") == NULL && strstr(present, CREDENTIALS_DIRECTORY) == NULL &&
+		   strcmp(present, local_configured(setup, "paxoskv.tls_cert_file")) != 0;
+}
+
+void settings_plan_tls(struct setup *setup, struct tls_files files)
+{
 	if (!setup->is_renewing)
 		plan_setting(setup, "paxoskv.tls", "require");
 	plan_path_setting(setup, "paxoskv.tls_cert_file", files.certificate);
 	plan_path_setting(setup, "paxoskv.tls_key_file", files.key);
 	plan_path_setting(setup, "paxoskv.tls_ca_file", files.ca);
-	if (has_ssl && strstr(present, "snakeoil") == NULL && strstr(present, CREDENTIALS_DIRECTORY) == NULL &&
-		strcmp(present, local_configured(setup, "paxoskv.tls_cert_file")) != 0)
+	if (settings_keep_certificate(setup))
 		return;
 	plan_path_setting(setup, "ssl_cert_file", files.certificate);
 	plan_path_setting(setup, "ssl_key_file", files.key);
@@ -403,7 +588,8 @@ void settings_plan_no_archiving(struct setup *setup)
 	complain("WARNING:  archiving will be turned off, because this server's former cluster may still use the "
 			 "archive\n"
 			 "HINT:  Turn it on again once this server has an archive of its own, or that cluster is gone.");
-	plan_restart_setting(setup, "archive_mode", "off");
+	plan_setting(setup, "archive_mode", "off");
+	plan_restart(setup);
 }
 
 /* ---------------------------------------------------------------- leaving */
@@ -479,6 +665,7 @@ void settings_plan_leaving(struct setup *setup, bool is_physical)
 	if (is_physical)
 		keep_raised_settings(setup);
 	dissolve_own_file(setup);
+	copy_shared_lines(setup);
 }
 
 /* Every driver tries its next host if the connection is refused, but few do so after an error. */

@@ -8,6 +8,7 @@
  *	 renew.c, leave.c				likewise
  *	 restart.c, shared.c			the commands for all nodes at once: restarts, and the shared configuration
  *	 standby.c						joining in physical mode
+ *	 dependencies.c					what a joining machine lacks
  *	 configuration.c				all that makes a server a node
  *	 settings.c, rules.c			its settings, and its lines of pg_hba.conf
  *	 connection_strings.c			what an application needs to connect
@@ -30,6 +31,7 @@
 #include "base/host_port.h"
 #include "base/physical_files.h"
 #include "base/role_names.h"
+#include "base/shared_files.h"
 #include "session.h"
 
 /* Its members are admitted by pg_hba.conf and relayed, so a new application needs no change of any node's files. */
@@ -52,6 +54,10 @@
 #define IS_REMOTE_RULE "(address !~ '^(127[.][0-9.]*|::1|localhost|samehost)$' OR netmask !~ '^(255|ffff)')"
 #define ADDED_MARK "\t# added by paxosctl"
 #define AUTOMATIC_FILE "postgresql.auto.conf"
+/* An expression on a row of pg_file_settings. */
+#define SETTING_LAYER                                                                                        \
+	"CASE substring(sourcefile FROM '[^/]*$') WHEN '" AUTOMATIC_FILE                                         \
+	"' THEN 'automatic' WHEN '" SHARED_SETTINGS_FILE "' THEN 'shared' ELSE 'file' END"
 #define PROMOTE "SELECT pg_promote(true, 86400)"
 /* These override what a database's owner may have set with ALTER DATABASE. */
 #define SESSION_OPTIONS                                                                                      \
@@ -103,7 +109,7 @@ struct node_spec
 	const char *secret;         /* NULL keeps the configured file */
 	const char *ca_certificate; /* PEM, or NULL if there is no CA yet */
 	const char *ca_key;         /* PEM, or NULL if the CA is the user's */
-	const PGresult *settings;   /* the names and values that a member has, or NULL */
+	const PGresult *settings;   /* from settings_read_members(), or NULL */
 	bool is_physical;
 	bool forgets_cluster; /* it may have the log of an earlier one */
 };
@@ -264,6 +270,8 @@ void network_check_member(struct address address);
 void network_check_former_members(struct setup *setup);
 /* Checks that the address leads to a free port of this machine, from the member if there is one. */
 void network_check_own(struct setup *setup, struct address address);
+/* Returns the host if this machine can listen on it, and otherwise the address from which it has reached the member. */
+const char *network_listen_address(struct setup *setup, const char *host);
 void network_check_sql_port(struct setup *setup, const char *host);
 
 /* join_file.c */
@@ -297,12 +305,18 @@ struct tls_files certificates_plan(struct setup *setup, const struct node_spec *
 const char *certificate_end(const char *path);
 
 /* settings.c */
-/* Returns those that a joining server copies. */
+/* Returns those that a joining server gets.  Each row has a name, and its values in the ordinary files, from ALTER SYSTEM, and as shared. */
 const PGresult *settings_read_members(struct setup *setup, bool is_physical);
+/* Returns the value that a joining server will have. */
+const char *settings_choose_value(struct setup *setup, const struct node_spec *node, const char *name);
 void settings_plan_copies(struct setup *setup, const struct node_spec *node);
+/* Plans the file of shared settings, after all other settings. */
+void settings_plan_shared(struct setup *setup, const struct node_spec *node);
 void settings_plan_node(struct setup *setup, const struct node_spec *node);
 /* Moves the secrets that an earlier release has left where backups include them. */
 void settings_plan_private_files(struct setup *setup);
+/* Whether the server has a certificate for its clients that paxosctl must not replace. */
+bool settings_keep_certificate(struct setup *setup);
 void settings_plan_tls(struct setup *setup, struct tls_files files);
 /* Does nothing unless the server has been restored from a backup. */
 void settings_plan_no_archiving(struct setup *setup);
@@ -313,6 +327,8 @@ void settings_plan_closed(struct setup *setup, bool is_closed);
 /* rules.c */
 /* Returns the next line with its continuations and without its comment, or NULL at the end. */
 const char *rules_next(const char **text);
+/* Returns the rules that a joining server copies from the member, one per line. */
+const char *rules_read_copies(struct setup *setup, const struct node_spec *node);
 void rules_plan(struct setup *setup, const struct node_spec *node);
 /* Plans only the lines for --clients. */
 void rules_plan_clients(struct setup *setup, const struct node_spec *node);
@@ -325,12 +341,16 @@ void rules_warn_about_order(struct setup *setup, const char *database);
 void standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password);
 /* Returns this server's node ID if the cluster has admitted it, or "". */
 const char *standby_find_membership(struct setup *setup, const struct node_spec *node);
-/* Fails unless the server can take a copy of the primary, and may lose its data. */
+/* Fails unless the server may lose its data. */
 void standby_check(struct setup *setup, struct node_spec *node);
 /* Runs the call, which takes the node's ID and address, and shows the progress until the node streams. */
 void standby_admit(struct setup *setup, const struct node_spec *node, const char *call);
 /* Makes replicas vote if that gives three voters.  Returns whether there are that many. */
 bool standby_give_votes(struct setup *setup);
+
+/* dependencies.c */
+/* Reports all that this machine lacks, and then fails if any of it is an obstacle. */
+void dependencies_check(struct setup *setup, const struct node_spec *node);
 
 /* configuration.c */
 void configuration_plan(struct setup *setup, const struct node_spec *node);

@@ -75,59 +75,6 @@ static const char *find_data(struct setup *setup)
 	return found;
 }
 
-/* A standby that lacks a library replays all the same, and fails only as the primary. */
-static void check_extensions(struct setup *setup)
-{
-	const PGresult *rows =
-		sql_rows(&setup->member, "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2");
-
-	setup->watcher = connection_duplicate(&setup->member, "");
-	setup->watcher.accepts_plain_server = true;
-	/* Not every encoding can be converted to UTF8. */
-	connection_set(&setup->watcher, "client_encoding", "SQL_ASCII");
-	for (int i = 0; i < PQntuples(rows); i++)
-	{
-		connection_set(&setup->watcher, "dbname", PQgetvalue(rows, i, 0));
-		require_extensions(&setup->local, "this server",
-						   sql_rows(&setup->watcher, "SELECT extname, extversion FROM pg_extension"));
-		connection_leave(&setup->watcher, NULL);
-	}
-}
-
-/* Another version of a collation library sorts differently, and the copied indexes would miss rows. */
-static void check_locales(struct setup *setup)
-{
-	const PGresult *rows =
-		sql_rows(&setup->member, "SELECT DISTINCT datcollate, datctype, datlocprovider, "
-								 "split_part(pg_database_collation_actual_version(oid), '.', 1)"
-								 " || CASE datlocprovider WHEN 'c' THEN '.' || "
-								 "split_part(pg_database_collation_actual_version(oid), '.', 2) ELSE '' END"
-								 " FROM pg_database");
-
-	for (int i = 0; i < PQntuples(rows); i++)
-	{
-		const char *version;
-
-		for (int column = 0; column < 2; column++)
-			if (sql_try(&setup->local, "SELECT set_config('lc_time', $1, true)",
-						PQgetvalue(rows, i, column)) == NULL)
-				setup_fail("this machine lacks the locale \"%s\", which the cluster's databases use\n"
-						   "HINT:  Install it, and restart PostgreSQL.",
-						   PQgetvalue(rows, i, column));
-		version = sql_value(&setup->local,
-							"SELECT version FROM pg_collation, pg_collation_actual_version(oid) AS version"
-							" WHERE collprovider::text = $1 AND version IS NOT NULL LIMIT 1",
-							PQgetvalue(rows, i, 2));
-		if (!PQgetisnull(rows, i, 3) && version[0] != '\0' &&
-			!sql_is_true(&setup->local, "SELECT starts_with($1 || '.', $2 || '.')", version,
-						 PQgetvalue(rows, i, 3)))
-			setup_fail("this machine has version %s of a collation library, but the primary has %s\n"
-					   "DETAIL:  The primary's indexes could give wrong results here.\n"
-					   "HINT:  Use the same release of the operating system on all nodes.",
-					   version, PQgetvalue(rows, i, 3));
-	}
-}
-
 void standby_check(struct setup *setup, struct node_spec *node)
 {
 	bool is_resuming = local_has_file(setup, REPLACE_SIGNAL_FILE) && has_secret_of(setup, node);
@@ -138,8 +85,6 @@ void standby_check(struct setup *setup, struct node_spec *node)
 				   "HINT:  Joining replaces all its databases and roles. If none of them is needed, add "
 				   "--discard-old.",
 				   data);
-	check_extensions(setup);
-	check_locales(setup);
 	node->forgets_cluster = !is_resuming;
 }
 
@@ -150,18 +95,37 @@ struct progress
 	int64_t heard_ms;
 	int64_t shown_ms;
 	bool was_copying;
+	const char *clone_reason; /* why it has begun its copy, or NULL */
 };
+
+/* The reason for the copy is no news, and remains until the server has restarted. */
+static void show_wait(const struct progress *progress, bool is_cloning, const char *reason)
+{
+	if (is_cloning)
+		remark(progress->was_copying ? "finishing the copy" : "waiting for the copy of the cluster's data");
+	else if (reason[0] != '\0' &&
+			 (progress->clone_reason == NULL || strcmp(reason, progress->clone_reason) != 0))
+		remark("waiting: %s", reason);
+	else if (progress->clone_reason != NULL || progress->was_copying)
+		remark("waiting for this server to restart with its copy, and to catch up");
+	else
+		remark("waiting for this server to follow the primary");
+}
 
 /* Returns whether the node is streaming. */
 static bool show_progress(struct setup *setup, const char *id, struct progress *progress)
 {
-	static const char text[] = "SELECT state <> 'down', 'copied ' || pg_size_pretty(cloned_bytes) || ' of ' "
-							   "|| pg_size_pretty(clone_total_bytes),"
-							   " state = 'streaming', replay_error FROM (SELECT) AS one LEFT JOIN "
-							   "paxoskv.stat_physical ON node_id = $1::int";
+	static const char text[] =
+		"SELECT state <> 'down', 'copied ' || pg_size_pretty(cloned_bytes) || ' of ' "
+		"|| pg_size_pretty(clone_total_bytes),"
+		" state = 'streaming', replay_error, state = 'cloning' FROM (SELECT) AS one LEFT JOIN "
+		"paxoskv.stat_physical ON node_id = $1::int";
 	const PGresult *row = sql_rows(&setup->watcher, text, id);
 	bool is_copying = !PQgetisnull(row, 0, 1);
+	bool is_cloning = PQgetvalue(row, 0, 4)[0] == 't';
 
+	if (is_cloning && progress->clone_reason == NULL)
+		progress->clone_reason = PQgetvalue(row, 0, 3);
 	if (first_value(row)[0] == 't')
 		progress->heard_ms = now_ms();
 	if (now_ms() > progress->heard_ms + SILENCE_MS)
@@ -172,7 +136,7 @@ static bool show_progress(struct setup *setup, const char *id, struct progress *
 		if (is_copying)
 			remark("%s", PQgetvalue(row, 0, 1));
 		else
-			remark("waiting for this server to catch up. %s", PQgetvalue(row, 0, 3));
+			show_wait(progress, is_cloning, PQgetvalue(row, 0, 3));
 		progress->shown_ms = now_ms();
 	}
 	progress->was_copying |= is_copying;
