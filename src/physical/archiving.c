@@ -46,7 +46,7 @@
 #define FETCHED_FILE XLOGDIR "/pgsql_tmp_fetched"
 
 /* The segment that contains a fork is complete only on the new timeline, so the last byte decides. */
-static char *segment_name(XLogSegNo segment, List *history)
+char *archiving_segment_name(XLogSegNo segment, List *history)
 {
 	char *name = palloc(MAXFNAMELEN);
 
@@ -122,8 +122,8 @@ void archiving_take_over(const struct control *control)
 	for (XLogSegNo segment = first; segment < end; segment++)
 	{
 		if (n_cleared < CLEARED_SEGMENTS_MAX || segment == end - 1)
-			n_cleared += clear_padding(segment_name(segment, history), segment);
-		if (!queue(segment_name(segment, history)))
+			n_cleared += clear_padding(archiving_segment_name(segment, history), segment);
+		if (!queue(archiving_segment_name(segment, history)))
 			missing = segment;
 	}
 	pg_atomic_write_u64(&physical_board->missing_lsn, missing != 0 ? (missing + 1) * wal_segment_size : 0);
@@ -139,17 +139,15 @@ bool archiving_has_earlier_wal(const struct control *control)
 /* ---------------------------------------------------------------- fetching */
 
 /* A file of that name can also be a recycled one, or another system's. */
-static bool is_segment_start(const char *bytes, XLogSegNo segment)
+static bool is_segment_start(const char *bytes, XLogSegNo segment, uint64 system_id)
 {
 	const XLogLongPageHeaderData *header = (const XLogLongPageHeaderData *) bytes;
 
-	return header->std.xlp_pageaddr == segment * wal_segment_size &&
-		   header->xlp_sysid == GetSystemIdentifier();
+	return header->std.xlp_pageaddr == segment * wal_segment_size && header->xlp_sysid == system_id;
 }
 
-/* Returns JOB_FAILED if that node does not have the segment, and JOB_PENDING if it has not told. */
-static enum job_state download(const struct control *control, uint32 node_id, XLogSegNo segment,
-							   const char *name, int file)
+enum job_state archiving_download(const struct control *control, uint32 node_id, XLogSegNo segment,
+								  const char *name, int file)
 {
 	static const char query[] =
 		"SELECT encode(pg_read_binary_file('" XLOGDIR "/%s', start, %d, true), 'hex') "
@@ -171,7 +169,7 @@ static enum job_state download(const struct control *control, uint32 node_id, XL
 			if (lfirst(cell) == NULL || strlen(lfirst(cell)) != (size_t) 2 * ROW_BYTES)
 				return JOB_FAILED;
 			(void) hex_decode(lfirst(cell), (size_t) 2 * ROW_BYTES, bytes);
-			if (offset == 0 && !is_segment_start(bytes, segment))
+			if (offset == 0 && !is_segment_start(bytes, segment, control->system_id))
 				return JOB_FAILED;
 			if (pwrite(file, bytes, ROW_BYTES, offset) != ROW_BYTES)
 				return JOB_PENDING;
@@ -197,7 +195,7 @@ static enum job_state ask_members(XLogSegNo segment, const char *name, int file)
 		if (node_id == (uint32) paxoskv_node_id || control_place(control, node_id) < 0)
 			continue;
 		if ((live >> i & 1) != 0 && control->nodes[i].report.position.lsn >= (segment + 1) * wal_segment_size)
-			answer = download(control, node_id, segment, name, file);
+			answer = archiving_download(control, node_id, segment, name, file);
 		if (answer != JOB_FAILED)
 			result = answer;
 	}
@@ -336,8 +334,8 @@ void archiving_follow(void)
 		MemoryContextSwitchTo(context);
 	}
 	while (segment < GetFlushRecPtr(NULL) / wal_segment_size &&
-		   (segment >= missing_end || fetch(segment, segment_name(segment, history))) &&
-		   !XLogArchiveIsBusy(segment_name(segment, history)))
+		   (segment >= missing_end || fetch(segment, archiving_segment_name(segment, history))) &&
+		   !XLogArchiveIsBusy(archiving_segment_name(segment, history)))
 		segment++;
 	pg_atomic_write_u64(&physical_board->archived_lsn, segment * wal_segment_size);
 }

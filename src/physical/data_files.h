@@ -8,6 +8,15 @@
 
 #include "nodes/pg_list.h"
 
+#include "physical/node_file.h"
+
+#define STAGE NODE_DIRECTORY "/stage"
+/* pg_wal and each tablespace can be on a file system of its own, so they have their stages inside them. */
+#define INNER_STAGE "pgsql_tmp_stage"
+#define WAL_STAGE XLOGDIR "/" INNER_STAGE
+/* Has a link to each stage of a clone in a tablespace, because this node may not know of those tablespaces otherwise. */
+#define CLONE_LINKS NODE_DIRECTORY "/clone"
+
 extern bool file_exists(const char *path);
 extern char *file_join(const char *directory, const char *name);
 /* Returns NIL if the directory is missing. */

@@ -50,17 +50,24 @@ static int read_page(XLogReaderState *reader, XLogRecPtr page, int length, XLogR
 	return n == XLOG_BLCKSZ ? XLOG_BLCKSZ : -1;
 }
 
-/* Reads from "start" to the end of the WAL.  The reader's EndRecPtr and ReadRecPtr mean nothing afterwards, so this returns them. */
-static XLogReaderState *find_last_record(List *history, XLogRecPtr start, XLogRecPtr *last, XLogRecPtr *end)
+XLogReaderState *local_wal_begin_reading(List *history, XLogRecPtr start)
 {
 	XLogReaderState *reader = XLogReaderAllocate(
 		wal_segment_size, NULL, XL_ROUTINE(.page_read = read_page, .segment_close = close_segment), history);
-	char *error;
 
 	if (reader == NULL)
 		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	*last = *end = InvalidXLogRecPtr;
 	XLogBeginRead(reader, start);
+	return reader;
+}
+
+/* Reads from "start" to the end of the WAL.  The reader's EndRecPtr and ReadRecPtr mean nothing afterwards, so this returns them. */
+static XLogReaderState *find_last_record(List *history, XLogRecPtr start, XLogRecPtr *last, XLogRecPtr *end)
+{
+	XLogReaderState *reader = local_wal_begin_reading(history, start);
+	char *error;
+
+	*last = *end = InvalidXLogRecPtr;
 	while (XLogReadRecord(reader, &error) != NULL)
 	{
 		*last = reader->ReadRecPtr;

@@ -6,11 +6,14 @@
 
 #include "postgres.h"
 
+#include "access/xlogreader.h"
 #include "catalog/pg_control.h"
 #include "nodes/pg_list.h"
 
 #include "physical/rules/control.h"
 
+/* Returns a reader of the files in pg_wal that belong to this timeline history. */
+extern XLogReaderState *local_wal_begin_reading(List *history, XLogRecPtr start);
 /* The server's own copy of pg_control, in shared memory. */
 extern ControlFileData *local_wal_control_file(void);
 /* On a standby; see is_rewind_unfinished in struct steward_facts. */

@@ -35,6 +35,7 @@
 #include "physical/node_file.h"
 #include "physical/postmaster.h"
 #include "physical/rejoin.h"
+#include "physical/repository.h"
 #include "physical/reserve.h"
 #include "physical/timelines.h"
 #include "physical/tunnel.h"
@@ -166,7 +167,8 @@ static void at_exit(int code, Datum argument)
 		pass_on_resources();
 	if (restarts->has_replayed)
 		failures.count = 0;
-	if (postmaster_hold() == HOLD_FOR_CLONE && node_file->phase != REJOIN_NONE)
+	/* U45: a backup leads through the same WAL again, so a copy of the primary may still help after it. */
+	if (postmaster_hold() == HOLD_FOR_CLONE && node_file->phase != REJOIN_NONE && !repository_is_unproven())
 		failures.cloned_s = (long) (boot_clock_ms() / 1000);
 	if (restart_is_requested())
 		execute_again(0);

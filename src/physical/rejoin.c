@@ -25,21 +25,18 @@
 #include "physical/local_wal.h"
 #include "physical/node_file.h"
 #include "physical/rejoin.h"
+#include "physical/repository.h"
 #include "physical/tablespaces.h"
 #include "physical/tunnel.h"
 #include "store/shared/settings.h"
 #include "store/shared/storage_faults.h"
 #include "store/shared/vitals.h"
 
-#define STAGE NODE_DIRECTORY "/stage"
-/* pg_wal and each tablespace can be on a file system of its own, so they have their stages inside them. */
-#define INNER_STAGE "pgsql_tmp_stage"
-#define WAL_STAGE XLOGDIR "/" INNER_STAGE
-/* Has a link to each stage of a clone in a tablespace, because this node may not know of those tablespaces otherwise. */
-#define CLONE_LINKS NODE_DIRECTORY "/clone"
 #define SLOT "pg_replslot/" SLOT_NAME
 #define SAVED_SLOT NODE_DIRECTORY "/slot"
 #define REWIND_ATTEMPTS 3
+/* pg_basebackup accepts no lower rate. */
+#define CLONE_RATE_MIN_KB 32
 
 /* These move as a whole, and the next ones file by file.  The other directories are emptied at each start. */
 static const char *const directories[] = {"pg_commit_ts", "pg_logical", "pg_multixact", "pg_replslot",
@@ -348,10 +345,7 @@ static bool is_rewind_safe(const struct control *control, const ControlFileData 
 	List *history;
 
 	if (!tunnel_query(control, "SELECT data_page_checksum_version FROM pg_control_init()", &checksums) ||
-		!tunnel_query(control,
-					  psprintf("SELECT string_to_table(pg_read_file('" XLOGDIR "/%08X.history'), chr(10))",
-							   (TimeLineID) control->term),
-					  &history))
+		!tunnel_read_history(control, &history))
 		return false;
 	/* It would delete the files of one through the link of the other. */
 	if (tablespaces_share_directory())
@@ -520,7 +514,7 @@ static List *measure_clone(const struct control *control, List *tablespaces)
 }
 
 /* pg_control goes first, because it marks a clone as complete. */
-static void remove_clone(void)
+static void empty_clone(void)
 {
 	ListCell *cell;
 
@@ -533,6 +527,11 @@ static void remove_clone(void)
 		if (stage != NULL && pg_str_endswith(stage, "/" INNER_STAGE))
 			file_remove_tree(stage);
 	}
+}
+
+static void remove_clone(void)
+{
+	empty_clone();
 	file_remove_tree(CLONE_LINKS);
 }
 
@@ -595,6 +594,11 @@ bool rejoin_stage_clone(const struct control *control)
 	/* U40: each attempt costs the primary a checkpoint, and would fill this node's disk. */
 	if ((parts = measure_clone(control, tablespaces)) == NIL || !disk_has_room_for_clone(parts))
 		return false;
+	if (paxoskv_clone_stanza[0] != '\0' && repository_stage_clone(control))
+		return true;
+	empty_clone();
+	if (paxoskv_clone_max_rate != 0)
+		words = lappend(words, psprintf("--max-rate=%dk", Max(paxoskv_clone_max_rate, CLONE_RATE_MIN_KB)));
 	if (tunnel_run(control,
 				   list_concat(words, list_make3("--no-manifest", "--no-verify-checksums", "--no-clean"))))
 	{
@@ -616,7 +620,7 @@ void rejoin_order_install(void)
 
 static RejoinPhase make_room_for_clone(void)
 {
-	/* pg_basebackup writes this file last.  Somebody may have cleaned up the stage. */
+	/* A clone is complete only with this file.  Somebody may have cleaned up the stage. */
 	if (!file_exists(STAGE "/" XLOG_CONTROL_FILE))
 		return file_exists(directories[0]) ? REJOIN_NONE : REJOIN_TAINTED;
 	remove_data();

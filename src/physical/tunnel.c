@@ -1,5 +1,5 @@
 /*
- * tunnel.c - runs pg_rewind and pg_basebackup against the primary.
+ * tunnel.c - runs pg_rewind and pg_basebackup against the primary, and the other programs of a job.
  */
 #include "postgres.h"
 
@@ -13,6 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "access/xlog_internal.h"
 #include "libpq/pqcomm.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
@@ -126,6 +127,22 @@ pg_noreturn static void execute(List *words)
 	ereport(FATAL, (errcode_for_file_access(), errmsg("could not execute \"%s\": %m", arguments[0])));
 }
 
+/* The shell only finds the program, as it would for "archive_command". */
+bool tunnel_run_from_path(List *words)
+{
+	pid_t program = fork_child();
+	int status = -1;
+
+	if (program == 0)
+	{
+		(void) dup2(open(DEVNULL, O_WRONLY), STDOUT_FILENO);
+		(void) execv("/bin/sh",
+					 tunnel_make_arguments(list_concat(list_make4("sh", "-c", "exec \"$@\"", "sh"), words)));
+		_exit(1);
+	}
+	return program > 0 && waitpid(program, &status, 0) == program && status == 0;
+}
+
 /* ---------------------------------------------------------------- the primary */
 
 static bool is_source_alive(void)
@@ -206,6 +223,14 @@ bool tunnel_query(const struct control *control, const char *sql, List **values)
 	Link link;
 
 	return run_query(control, &link, sql, values) || report_failure(control, &link);
+}
+
+bool tunnel_read_history(const struct control *control, List **lines)
+{
+	return tunnel_query(control,
+						psprintf("SELECT string_to_table(pg_read_file('" XLOGDIR "/%08X.history'), chr(10))",
+								 (TimeLineID) control->term),
+						lines);
 }
 
 bool tunnel_query_member(const struct control *control, uint32 node_id, const char *sql, List **values)

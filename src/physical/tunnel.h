@@ -26,6 +26,10 @@ extern void tunnel_run_between_jobs(void (*work)(void));
 
 /* The rest is for jobs.  This runs the program that the first word names, in the server's directory of programs. */
 extern bool tunnel_run(const struct control *control, List *words);
+/* Runs a program that needs no connection, with the server's search path and environment. */
+extern bool tunnel_run_from_path(List *words);
+/* Returns the lines of the primary's timeline history file. */
+extern bool tunnel_read_history(const struct control *control, List **lines);
 /* Runs SQL on the primary, and returns the columns of all its rows. */
 extern bool tunnel_query(const struct control *control, const char *sql, List **values);
 /* Likewise in any process, and without logging a failure.  A node admits the term's members as its primary, and its primary as a standby. */

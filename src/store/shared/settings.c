@@ -70,6 +70,8 @@ char *paxoskv_shard_suspend_at = "";
 int paxoskv_primary_timeout = 2000;
 int paxoskv_max_apply_delay = 30000;
 int paxoskv_max_replay_backlog = 10000;
+int paxoskv_clone_max_rate = 0;
+char *paxoskv_clone_stanza = "";
 double paxoskv_fail_rate = 0;
 double paxoskv_drop_rate = 0;
 int paxoskv_delay = 0;
@@ -429,6 +431,12 @@ static void define_primary_mode_settings(void)
 		"paxoskv.max_replay_backlog",
 		"Sets the maximum time that a failover in physical mode may spend on replay; 0 turns the limit off.",
 		&paxoskv_max_replay_backlog, 10000, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS);
+	define_int("paxoskv.clone_max_rate",
+			   "Sets how much data this node may copy from the primary per second; 0 turns the limit off.",
+			   &paxoskv_clone_max_rate, 0, 0, 1024 * 1024, PGC_SIGHUP, GUC_UNIT_KB);
+	define_string_at(PGC_SIGHUP, "paxoskv.clone_stanza",
+					 "Sets the pgBackRest stanza that this node restores instead of copying the primary.",
+					 &paxoskv_clone_stanza, "", 0, NULL);
 	define_enum(PGC_SUSET, "paxoskv.new_objects",
 				"Sets whether new schemas, roles and extensions are replicated or local to this node.",
 				"This has no effect until a schema has been replicated with paxos_replicate().",

@@ -80,6 +80,8 @@ extern char *paxoskv_sql_address;
 extern int paxoskv_primary_timeout; /* ms */
 extern int paxoskv_max_apply_delay; /* ms; -1: no limit */
 extern int paxoskv_max_replay_backlog;
+extern int paxoskv_clone_max_rate; /* kB per second; 0: no limit */
+extern char *paxoskv_clone_stanza;
 extern char *paxoskv_secret_file;
 extern int paxoskv_verify_interval;       /* s */
 extern int paxoskv_log_retention;         /* MB */

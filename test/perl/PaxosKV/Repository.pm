@@ -15,11 +15,12 @@ sub new
 {
 	my ($class) = @_;
 	my $files = PostgreSQL::Test::Utils::tempdir();
-	append_to_file("$files/pgbackrest.conf", "[global]\nrepo1-path=$files/repo\nlock-path=$files/lock\ncompress-type=lz4\nlog-level-file=off\n");
-	return bless { path => "$files/repo", program => "pgbackrest --config=$files/pgbackrest.conf --stanza=main" }, $class;
+	append_to_file("$files/pgbackrest.conf", "[global]\nrepo1-path=$files/repo\nlock-path=$files/lock\nspool-path=$files/spool\ncompress-type=lz4\nlog-level-file=off\n");
+	return bless { path => "$files/repo", config => "$files/pgbackrest.conf", program => "pgbackrest --config=$files/pgbackrest.conf --stanza=main" }, $class;
 }
 
 sub path { return $_[0]{path}; }
+sub config { return $_[0]{config}; }
 
 # The nodes share a machine, so each takes its data directory from the archiver's working directory.
 sub archive_command { return qq{$_[0]{program} --pg1-path="\$PWD" archive-push %p}; }

@@ -1,0 +1,145 @@
+# A node clones from a pgBackRest backup if that leads to the primary's WAL, and otherwise from the primary, at a limited rate (U45).
+
+use strict;
+use warnings;
+
+use File::Path qw(make_path remove_tree);
+use PaxosKV::Physical;
+use PaxosKV::Repository;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $repository = PaxosKV::Repository->new;
+my $disks = PostgreSQL::Test::Utils::tempdir();
+my $archiving = "wal_level = replica\narchive_mode = on\narchive_command = '" . $repository->archive_command . "'\n";
+# A clone must ignore these.
+append_to_file($repository->config, "db-exclude=shop\ntablespace-map=early=$disks/elsewhere\n");
+$ENV{PGBACKREST_CONFIG} = $repository->config;
+
+# Small segments keep the test cheap, and the other nodes begin with another size.
+my $cluster = PaxosKV::Physical->new(
+	nodes => 3,
+	start => 0,
+	database => 'shop',
+	node_init => { 1 => [ '--no-locale', '--wal-segsize=1' ] },
+	conf => "${archiving}paxoskv.clone_stanza = 'main'\npaxoskv.primary_timeout = '4s'\nlog_replication_commands = on\n");
+
+sub data { return $cluster->node($_[0])->data_dir; }
+sub back_up { my ($node, @options) = @_; return $repository->run($node, 'backup', '--start-fast', '--process-max=2', @options); }
+sub switch_wal { my ($node, $count) = @_; return $node->safe_psql('postgres', "SELECT pg_create_restore_point('next'), pg_switch_wal() FROM generate_series(1, $count)"); }
+
+# Waits until the node streams again, and returns the source of each clone since the last call, with the reason if that was the primary.
+sub sources
+{
+	my ($id, $count) = @_;
+	my $installs = join '.*', ('has replaced the data directory') x ($count // 1);
+	$cluster->wait_for_log($id, qr/$installs/s);
+	$cluster->settle;
+	my @logs = split /has replaced the data directory/, slurp_file($cluster->node($id)->logfile, $cluster->{read}{$id} // 0);
+	$cluster->rejoins($id);
+	pop @logs;
+	return join '; ', map { /copying the primary instead\n.*DETAIL:  (.*)/ ? "primary: $1" : /is restoring the latest backup/ ? 'backup' : 'primary' } @logs;
+}
+
+sub rebuild
+{
+	my ($id) = $cluster->standbys;
+	$cluster->rejoins($id);
+	$cluster->permit_replacing($id);
+	return sources($id);
+}
+
+subtest 'new nodes' => sub {
+	my $first = $cluster->node(1);
+	$first->append_conf('postgresql.auto.conf', "shared_preload_libraries = ''");
+	$first->start;
+	$repository->run($first, 'stanza-create');
+	back_up($first);
+	$first->stop;
+	$first->adjust_conf('postgresql.auto.conf', 'shared_preload_libraries', undef);
+	$cluster->node(3)->append_conf('postgresql.auto.conf', "paxoskv.clone_stanza = ''\npaxoskv.clone_max_rate = '1kB'");
+	$cluster->start(1, 2, 3);
+	$cluster->wait_for_log(2, qr/has replaced the data directory/);
+	$cluster->comes_to_show(1, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'BaseBackupThrottle'", 1, 'a copy of the primary can be throttled');
+	$cluster->stop(3);
+	$cluster->node(3)->adjust_conf('postgresql.auto.conf', 'paxoskv.clone_stanza', undef);
+	like(sources(2), qr/^primary: .*outside physical mode/, 'a backup from before physical mode is not used');
+	$cluster->populate;
+	back_up($first);
+	$cluster->start(3);
+	is(sources(3), 'backup', 'a later one is');
+};
+
+subtest 'a backup from before two changes of the primary' => sub {
+	make_path("$disks/early");
+	$cluster->change("CREATE TABLESPACE early LOCATION '$disks/early'; CREATE TABLE fruit TABLESPACE early AS SELECT 1 AS n");
+	back_up($cluster->node(1));
+	my $segment = $cluster->query(1, 'SELECT pg_walfile_name(pg_current_wal_insert_lsn())');
+	$cluster->change('INSERT INTO fruit VALUES (2)');
+	$cluster->diverge('INSERT INTO fruit VALUES (100)');
+	$cluster->start(1);
+	$cluster->change('INSERT INTO fruit VALUES (3)');
+	$cluster->transfer(1);
+	$cluster->wait_for(
+		'the primary to remove the WAL',
+		sub {
+			switch_wal($cluster->node(1), 1);
+			$cluster->settle;
+			$cluster->query(1, 'CHECKPOINT');
+			return !glob data(1) . '/pg_wal/*' . substr $segment, 8;
+		});
+	$cluster->change('INSERT INTO fruit VALUES (4)');
+
+	my $own_files = sub { join "\n", readlink((glob data(2) . '/pg_tblspc/*')[0]), map { slurp_file($_) } glob data(2) . '/*.conf' };
+	my ($before, $offset) = ($own_files->(), -s $cluster->node(1)->logfile);
+	is(rebuild(), 'backup', 'is restored');
+	ok(!$cluster->node(1)->log_contains(qr/BASE_BACKUP/, $offset), '... without a copy of the primary');
+	$cluster->is_everywhere('SELECT sum(n) FROM fruit', 10, '... and has all commits, but not the lost one');
+	ok($own_files->() eq $before && !-e "$disks/elsewhere", "... and the node's own files and directories");
+	$cluster->transfer(2);
+	$cluster->change('INSERT INTO fruit VALUES (5)');
+	ok($repository->archive_all($cluster->node(2)), 'the node can take over, and archives');
+};
+
+subtest 'a backup that has a tablespace which was dropped since' => sub {
+	$cluster->change('ALTER TABLE fruit SET TABLESPACE pg_default; DROP TABLESPACE early');
+	like(rebuild(), qr/^primary: pgBackRest has failed/, 'is not used');
+	is(join(' ', glob "$disks/early/*"), '', '... and nothing is written to that directory');
+};
+
+# The node's own recovery fails for the same reason, so the first clone is the remedy of U39.
+subtest 'a backup that cannot be recovered' => sub {
+	back_up($cluster->node($cluster->primary), '--exclude=pg_twophase');
+	my ($id) = $cluster->standbys;
+	$cluster->rejoins($id);
+	$cluster->kill($id);
+	remove_tree(data($id) . '/pg_twophase');
+	$cluster->node($id)->launch;
+	$cluster->wait_for_log($id, qr/has replaced the data directory/);
+	like(sources($id, 2), qr/^backup; primary: This node has not streamed[^;]*$/, 'is followed by a copy of the primary');
+};
+
+# A copy of the primary that runs on its own has the same system identifier and timeline, and here the same archive.
+subtest "another server's backup" => sub {
+	my $primary = $cluster->node($cluster->primary);
+	my $copy = PaxosKV::Node->new('copy');
+	$primary->safe_psql('postgres', "ALTER SYSTEM SET archive_command = 'true'; SELECT pg_reload_conf()");
+	$primary->backup('copy');
+	$copy->init_from_backup($primary, 'copy');
+	unlink $copy->data_dir . '/standby.signal';
+	PaxosKV::Cluster::write_lines($copy->data_dir . '/postgresql.auto.conf', "shared_preload_libraries = ''", 'wal_log_hints = on');
+	$copy->start;
+	back_up($copy);
+	switch_wal($primary, 15);
+	like(rebuild(), qr/^primary: The archive's WAL does not continue/, 'is not used if the primary has passed it');
+	switch_wal($copy, 40);
+	back_up($copy);
+	like(rebuild(), qr/^primary: The archive has WAL that the primary has not written/, '... nor if it lies ahead');
+	$cluster->transfer(($cluster->standbys)[0]);
+	$cluster->settle;
+	like(rebuild(), qr/^primary: .*timeline history/, '... nor if the cluster has left its timeline before it');
+	$copy->stop('immediate');
+	$cluster->is_everywhere('SELECT sum(n) FROM fruit', 15, 'all nodes have the rows');
+};
+
+done_testing();
