@@ -81,4 +81,16 @@ like($cluster->set_up($_, 'join', '-y', '--discard-old'), qr/^0 .*This server is
 like(health(), qr/^0\|/, '... which is then healthy');
 is(on(1, "SELECT paxos_get('fruit')"), 'pear', '... and has the data');
 
+# The manual disarms the running servers by having them leave.
+$repository->run($first, 'backup', '--start-fast');
+on(1, "SELECT paxos_put('fruit', 'fig')");
+my $moment = on(1, 'SELECT clock_timestamp()');
+on(1, "SELECT paxos_put('fruit', 'plum'); CREATE TABLE mistake ()");
+like($cluster->ctl($_, 'leave', '--force', '-y'), qr/^0 /, "node $_ leaves before a restore") for 2, 3;
+$first->stop;
+$repository->restore($first, '--type=time', "--target='$moment'");
+like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 .*end the recovery/s, 'the stop has archived the last commits');
+like($cluster->set_up($_, 'join', '-y', '--discard-old'), qr/^0 .*This server is node $_/s, "node $_ joins again") for 2, 3;
+is(on(1, "SELECT paxos_get('fruit'), to_regclass('mistake')") . health() =~ s/\|.*//sr, 'fig|0', '... and the cluster is healthy, with the data of that moment');
+
 done_testing();
