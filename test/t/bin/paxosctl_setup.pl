@@ -81,6 +81,9 @@ subtest 'join' => sub {
 	is(in_database(1, "SELECT count(*) FROM paxos_prefix('', partition => 'paxosctl_joins')"), 0, 'no reservation is left');
 	my ($password) = slurp_file($cluster->join_file) =~ /^password=(.+)/m;
 	ok(!$cluster->node($_)->log_contains($password), "the password is not in the log of server $_") for 1, 2;
+	$cluster->set_up(1, 'init');
+	is(join(' ', sort split /,/, (slurp_file($cluster->join_file) =~ /^port=(.+)/m)[0]), join(' ', sort map { $cluster->node($_)->port } 1 .. 3),
+		"a new join file has each member's own port");
 };
 
 subtest 'replicate' => sub {
@@ -136,6 +139,10 @@ SQL
 
 subtest 'restore' => sub {
 	my $backup = PostgreSQL::Test::Utils::tempdir() . '/backup';
+	{
+		local @ENV{qw(PGSERVICEFILE PGSERVICE)} = ($cluster->join_file, 'paxoskv');
+		command_ok([ 'paxosctl', 'backup', '--fast', "$backup.first" ], 'the join file serves for a backup while the first node is down');
+	}
 	$cluster->wait_for('a primary', sub { grep { $cluster->node($_)->psql($database, "GRANT SELECT ON t TO paxoskv_dba; ALTER ROLE paxoskv_dba NOLOGIN VALID UNTIL 'epoch'") == 0 } 2, 3 });
 	like($cluster->ctl(2, '-d', $database, 'backup', '--fast', $backup), qr/^0 /, "a backup has the administrator's role");
 	my $new = PaxosKV::Setup->new;
