@@ -7,6 +7,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "tcop/pquery.h"
 #include "utils/guc.h"
 
 #include "serving/health/health.h"
@@ -30,6 +31,9 @@ static bool is_leader(void)
 
 static const char *show_readiness(void)
 {
+	/* PostgreSQL 15 also calls this for each scan of pg_settings, which must neither wait nor fail. */
+	if (ActivePortal == NULL || ActivePortal->commandTag != CMDTAG_SHOW)
+		return "(use SHOW)";
 	if (paxos_shared == NULL || !IsTransactionState() || (RecoveryInProgress() && !paxoskv_physical))
 		return "unready";
 	if (primary_active_term() != 0)
