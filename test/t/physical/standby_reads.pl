@@ -125,6 +125,7 @@ subtest 'the bound' => sub {
 	my ($hosts, $ports) = map { my $what = $_; join ',', map { $cluster->node($_)->$what } $standby, $other } qw(host port);
 	$cluster->node($other)->connect_ok("host=$hosts port=$ports user=bounded dbname=shop", 'libpq goes on to the next host',
 		sql => 'SHOW paxoskv.node_id', expected_stdout => qr/^$other$/);
+	is($cluster->query($standby, q{SELECT current_setting('paxoskv.readiness')}), '(use SHOW)', 'no query waits for the node to be ready');
 	local $ENV{PGOPTIONS} = '-c paxoskv.max_standby_lag=3s';
 	is(ready($standby), "1 unready\n", 'the node is not ready');
 	$cluster->query($standby, 'SELECT pg_wal_replay_resume()');
