@@ -38,7 +38,7 @@ sub behind
 {
 	my ($wire, $change, @messages) = @_;
 	pause_replay();
-	$cluster->query($primary, $_, database => /paxos/ ? 'postgres' : 'shop') for ref $change ? @$change : $change;
+	ref $change ? $change->() : $cluster->query($primary, $change, database => $change =~ /paxos_/ ? 'postgres' : 'shop');
 	$wire->send(@messages);
 	await_waiter($wire);
 	$cluster->query($standby, 'SELECT pg_wal_replay_resume()');
@@ -96,6 +96,17 @@ subtest 'waiting' => sub {
 	$cluster->query($standby, 'SELECT pg_wal_replay_resume()');
 };
 
+# VACUUM removes the key's old version only after the write has been applied, and all older snapshots on the primary have ended.
+sub prune_key
+{
+	my $ask = sub { $cluster->query($primary, $_[0], database => 'postgres') };
+	$ask->(q{SELECT paxos_put('a', '5')});
+	$ask->('SELECT paxos_sync()');
+	my $xid = $ask->(q{SELECT xmin FROM paxoskv.kv WHERE key = 'a'});
+	$cluster->wait_for('the horizon', sub { $ask->("SELECT count(*) FROM pg_stat_activity WHERE age(backend_xmin) >= age('$xid'::xid)") == 0 });
+	return $ask->('VACUUM paxoskv.kv');
+}
+
 subtest 'keys' => sub {
 	my $wire = session($standby, 'bounded', database => 'postgres', 'paxoskv.max_standby_lag' => '1h');
 	is(behind($wire, q{SELECT paxos_put('a', '1')}, query(q{SELECT paxos_get('a')})), 1, 'paxos_get() waits');
@@ -104,11 +115,10 @@ subtest 'keys' => sub {
 			. ask($wire, q{SELECT paxos_get('a', consistency => 'local')}),
 		3, 'and paxos_sync()');
 
-	my @prune = (q{SELECT paxos_put('a', '4')}, q{SELECT paxos_put('a', '5')}, 'VACUUM paxoskv.kv');
-	is(behind($wire, \@prune, query(q{SELECT paxos_get('a')})), '40001', 'a read that blocks the replay that it needs fails soon');
+	is(behind($wire, \&prune_key, query(q{SELECT paxos_get('a')})), '40001', 'a read that blocks the replay that it needs fails soon');
 	$wire = session($standby, 'fresh', database => 'postgres');
 	ask($wire, q{SELECT paxos_get('a')});
-	is(behind($wire, \@prune, query(q{SELECT paxos_get('a')})), 5, '... but not a fresh one');
+	is(behind($wire, \&prune_key, query(q{SELECT paxos_get('a')})), 5, '... but not a fresh one');
 };
 
 subtest 'the bound' => sub {
