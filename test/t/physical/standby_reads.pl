@@ -104,7 +104,9 @@ sub prune_key
 	$ask->('SELECT paxos_sync()');
 	my $xid = $ask->(q{SELECT xmin FROM paxoskv.kv WHERE key = 'a'});
 	$cluster->wait_for('the horizon', sub { $ask->("SELECT count(*) FROM pg_stat_activity WHERE age(backend_xmin) >= age('$xid'::xid)") == 0 });
-	return $ask->('VACUUM paxoskv.kv');
+	$ask->('VACUUM paxoskv.kv');
+	# VACUUM does not flush its WAL, but a commit does.
+	return $cluster->query($primary, 'INSERT INTO t VALUES (1)');
 }
 
 subtest 'keys' => sub {
