@@ -92,7 +92,7 @@ subtest 'only superusers' => sub {
 
 subtest 'rules' => sub {
 	$cluster->query($_, 'CREATE ROLE guest LOGIN') for $cluster->ids;
-	my $admits = sub { join '', map { $cluster->node($_)->psql('postgres', 'SELECT', extra_params => [qw(-U guest)]) == 0 ? 'y' : 'n' } $cluster->ids };
+	my $admits = sub { join '', map { run_log([ qw(psql -X -U guest -c), '', $cluster->node($_)->connstr('postgres') ]) ? 'y' : 'n' } $cluster->ids };
 	is($admits->(), 'yyy', 'the nodes\' own files admit a role');
 	like(ctl(qw(rules add), 'local all guest reject'), qr/^0 /, 'a shared rule');
 	is($admits->(), 'nnn', '... comes first');
