@@ -21,6 +21,7 @@
 
 #include "base/shared_files.h"
 #include "catalog/pg_collation.h"
+#include "libs/command/condition.h"
 #include "pg_compat.h"
 #include "store/api/arguments.h"
 #include "store/api/result.h"
@@ -38,6 +39,7 @@
 
 PG_FUNCTION_INFO_V1(paxoskv_configure);
 PG_FUNCTION_INFO_V1(paxoskv_check_restart);
+PG_FUNCTION_INFO_V1(paxoskv_lock_restarts);
 PG_FUNCTION_INFO_V1(paxoskv_restart_node);
 PG_FUNCTION_INFO_V1(paxoskv_read_shared_configuration);
 PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
@@ -51,6 +53,7 @@ PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
 /* In units of paxoskv.commit_timeout: how long the members get to check a proposal, and then to apply it. */
 #define PATIENCE_TIMEOUTS 3
 #define ORDER_MS 3000
+#define RESTART_LOCK_KEY "restart"
 
 #define SETTING_NAME "^[a-z_][a-z0-9_]*([.][a-z_][a-z0-9_]*)*$"
 /* These identify a node, name its files, or decide how it can be reached. */
@@ -363,6 +366,26 @@ Datum paxoskv_check_restart(PG_FUNCTION_ARGS)
 	propose(document_encode(&(Document){.is_restart = true, .role = "", .client = ""}), "the restart");
 	withdraw_proposal();
 	PG_RETURN_VOID();
+}
+
+/* CF7: the lock is not in a partition of users, who could otherwise prevent all restarts.  A TTL of 0 releases it. */
+Datum paxoskv_lock_restarts(PG_FUNCTION_ARGS)
+{
+	const char *holder = TextDatumGetCString(PG_GETARG_DATUM(0));
+	uint32 length = (uint32) strlen(holder);
+	int32 ttl_ms = PG_GETARG_INT32(1);
+	struct operation change = policy_operation(ttl_ms > 0 ? OPERATION_PUT : OPERATION_DELETE,
+											   RESTART_LOCK_KEY, ttl_ms > 0 ? holder : NULL);
+
+	require_superuser("restart a node");
+	client_check_may_write("paxoskv.lock_restarts()");
+	require_cluster_version(7, FEATURE);
+	change.ttl_ms = (uint64) Max(ttl_ms, 0);
+	change.precondition = PRECONDITION_ABSENT;
+	if (ttl_ms > 0 && command_submit(&change, 1, NULL, 0).succeeded)
+		PG_RETURN_BOOL(true);
+	condition_set_value(&change, COMPARE_EQUAL, holder, length, palloc(length + 1));
+	PG_RETURN_BOOL(command_submit(&change, 1, NULL, 0).succeeded);
 }
 
 /* The caller repeats this until the node reports another start time. */

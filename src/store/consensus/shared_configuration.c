@@ -28,6 +28,8 @@
 /* A shutdown waits for the archive command and for logical WAL senders, which can hang. */
 #define SHUTDOWN_LIMIT_S 300
 
+static bool is_restarting = false;
+
 void shared_configuration_describe(const ConsensusWorker *consensus, struct configuration_report *report)
 {
 	ConfigurationBoard board = configuration_board_read();
@@ -36,7 +38,8 @@ void shared_configuration_describe(const ConsensusWorker *consensus, struct conf
 	report->version = board.version;
 	report->checked = board.checked;
 	report->started_at = PgStartTime;
-	report->port = (uint32) PostPortNumber;
+	/* CF7: a report without a port counts as no answer.  The shutdown can outlast the lock. */
+	report->port = is_restarting ? 0 : (uint32) PostPortNumber;
 	strlcpy(report->refusal, board.refusal, sizeof(report->refusal));
 	strlcpy(report->problem, board.problem, sizeof(report->problem));
 	if (board.overrides_rules)
@@ -54,12 +57,11 @@ void shared_configuration_describe(const ConsensusWorker *consensus, struct conf
 /* The order names one run of the server, so it cannot take effect twice. */
 static void follow_order(struct restart_order order)
 {
-	static bool has_followed = false;
 	int file;
 
-	if (has_followed || order.node_id != (uint32) paxoskv_node_id || order.started_at != PgStartTime)
+	if (is_restarting || order.node_id != (uint32) paxoskv_node_id || order.started_at != PgStartTime)
 		return;
-	has_followed = true;
+	is_restarting = true;
 	if (order.lowers && paxoskv_physical &&
 		(file = BasicOpenFile(LOWER_SIGNAL_FILE, O_WRONLY | O_CREAT)) >= 0)
 		(void) close(file);

@@ -79,9 +79,10 @@ subtest 'refusals' => sub {
 subtest 'only superusers' => sub {
 	$cluster->query(
 		1, q{CREATE ROLE admin IN ROLE paxoskv_admin; CREATE ROLE writer IN ROLE paxoskv_writer;
-		GRANT EXECUTE ON FUNCTION paxoskv.configure, paxoskv.restart_node TO admin});
+		GRANT EXECUTE ON FUNCTION paxoskv.configure, paxoskv.lock_restarts, paxoskv.restart_node TO admin});
 	is($cluster->try(1, "SET ROLE admin; SELECT $_")->{state}, '42501', "an administrator of keys cannot call $_")
-		for q{paxoskv.configure('{}', '{}', 4)}, 'paxoskv.restart_node(1, now(), false)', q{paxos_put('configuration/9', '', 'paxoskv:cluster')};
+		for q{paxoskv.configure('{}', '{}', 4)}, 'paxoskv.restart_node(1, now(), false)', q{paxoskv.lock_restarts('', 1)},
+		q{paxos_put('configuration/9', '', 'paxoskv:cluster')};
 	my $key = sprintf 'configuration/%020d', 1;
 	is($cluster->try(1, "SET ROLE writer; SELECT $_")->{state}, '42501', "other roles cannot read it with $_")
 		for "paxos_get('$key', 'paxoskv:cluster')", "paxos_prefix('', partition => 'paxoskv:cluster')",
@@ -145,6 +146,14 @@ subtest 'restarts' => sub {
 	is(everywhere('SHOW shared_buffers'), '3MB 3MB 3MB', '... and all have the setting');
 	is_deeply([ map { ($cluster->node($_)->pid_file)[0] } $cluster->ids ], \@pids, '... under the same process IDs');
 	unlike(ctl('restart'), qr/restarting/, 'a second run has nothing to do');
+
+	is($cluster->query(1, q{SELECT paxoskv.lock_restarts('another run', 600000), paxoskv.lock_restarts('a third', 600000)}), 't|f', 'restarts have a lock');
+	my $run = $ctl->start(qw(restart --all));
+	$cluster->wait_for('the second run', sub { $run->{handle}->pump_nb; $run->{err} =~ /waiting for the lock|restarting/ });
+	unlike($run->{err}, qr/restarting/, '... for which a second run waits');
+	$cluster->query(1, q{SELECT paxoskv.lock_restarts('another run', 500)});
+	like(join(' ', PaxosKV::Ctl::finish($run)), qr/^0 All nodes run.*(restarting node \d\n.*){3}/s, '... until that expires');
+	$cluster->wait_for_leader;
 	is(join('', sort map { (PaxosKV::Ctl->new($cluster, $_)->run(qw(ready primary)))[0] } $cluster->ids), '011', '"ready primary" holds for the leader');
 };
 

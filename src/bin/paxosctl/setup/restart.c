@@ -13,6 +13,8 @@
 /* A node may have a long shutdown checkpoint, or much WAL to replay. */
 #define RETURN_MS 600000
 #define OTHERS_MS 30000
+/* Longer than an order lasts, or a switchover takes to show. */
+#define LOCK_MS "15000"
 
 /* A node is ready if it would count in an election and in a commit.  The primary or leader comes last. */
 static const char nodes[] =
@@ -51,18 +53,48 @@ static const char *ask_nodes(struct setup *setup, const char *text, const char *
 	return first_value(row);
 }
 
-/* With one or two voters, any restart interrupts the service. */
-static void await_others(struct setup *setup, const char *id)
+/* In a cluster that was set up by hand, the new primary may be out of reach after the switchover.  Stopping halfway would be worse than having no lock. */
+static bool try_lock(struct setup *setup, const char *ttl_ms)
+{
+	static const char text[] = "SELECT paxoskv.lock_restarts($1, $2::int)";
+	static const char *holder = NULL;
+	struct connection *primary = shared_try_writable(setup);
+	bool is_held;
+
+	if (holder == NULL)
+		holder = random_hex(16);
+	is_held = primary == NULL || first_value(sql_try(primary, text, holder, ttl_ms))[0] == 't';
+	connection_pin(&setup->local, -1);
+	return is_held;
+}
+
+/*
+ * CF7: waits until the node may stop.  That is decided under the lock, or another run could stop a second node on the same grounds.  With one or
+ * two voters, any restart interrupts the service.
+ */
+static void await_turn(struct setup *setup, const char *id)
 {
 	static const char text[] =
 		"SELECT FROM nodes HAVING count(*) FILTER (WHERE voter AND is_ready AND node_id <> $1::int) >= least("
 		"(SELECT election_quorum FROM paxoskv.quorums), count(*) FILTER (WHERE voter AND node_id <> "
 		"$1::int))";
+	int64_t until = now_ms() + OTHERS_MS;
 
-	if (await_row(setup, text, id, NULL, now_ms() + OTHERS_MS) == NULL)
-		setup_fail("cannot restart node %s, because too few other voters are ready to serve without it\n"
-				   "HINT:  Repair them first; see \"paxosctl health\".",
-				   id);
+	for (bool is_first = true;; is_first = false, setup_pause())
+	{
+		if (await_row(setup, text, id, NULL, until) == NULL)
+			setup_fail("cannot restart node %s, because too few other voters are ready to serve without it\n"
+					   "HINT:  Repair them first; see \"paxosctl health\".",
+					   id);
+		if (try_lock(setup, LOCK_MS) && await_row(setup, text, id, NULL, 0) != NULL)
+			return;
+		if (now_ms() >= until)
+			setup_fail(
+				"could not take the lock on restarts\n"
+				"HINT:  Wait until any other \"paxosctl restart\" has ended, and run this command again.");
+		if (is_first)
+			remark("waiting for the lock on restarts");
+	}
 }
 
 static const char *start_time(struct setup *setup, const char *id)
@@ -86,19 +118,20 @@ static void restart_node(struct setup *setup, const char *id, const char *starte
 {
 	static const char has_gone[] =
 		"SELECT FROM nodes WHERE node_id = $1::int AND started_at IS DISTINCT FROM $2::timestamptz";
-	int64_t until;
 
-	await_others(setup, id);
+	await_turn(setup, id);
 	remark(lowers ? "restarting node %s with the lower settings; it accepts no connections until this "
 					"command has promoted it"
 				  : "restarting node %s",
 		   id);
 	setup_note_change();
-	for (until = now_ms() + RETURN_MS; now_ms() < until;)
+	for (int64_t until = now_ms() + RETURN_MS; now_ms() < until; await_turn(setup, id))
 	{
 		(void) sql_try(&setup->local, "SELECT paxoskv.restart_node($1::int, $2::timestamptz, $3::boolean)",
 					   id, started_at, lowers ? "true" : "false");
-		if (await_row(setup, has_gone, id, started_at, now_ms() + 2000) != NULL)
+		/* Without any answer, the node that has gone is the one that this command talks to. */
+		if (await_row(setup, has_gone, id, started_at, now_ms() + 2000) != NULL ||
+			await_row(setup, "SELECT FROM nodes", NULL, NULL, 0) == NULL)
 			break;
 	}
 	await_return(setup, id, started_at);
@@ -137,10 +170,10 @@ static void switch_over(struct setup *setup, const char *primary, const char *st
 			"node %s would accept no connections for a moment\nHINT:  Run this command on the primary.", id);
 	if (lowers)
 		restart_node(setup, id, start_time(setup, id), true);
-	await_others(setup, primary);
+	await_turn(setup, primary);
 	remark("moving the primary from node %s to node %s", primary, id);
 	setup_note_change();
-	for (int64_t until = now_ms() + OTHERS_MS; now_ms() < until;)
+	for (int64_t until = now_ms() + OTHERS_MS; now_ms() < until; await_turn(setup, primary))
 	{
 		(void) sql_try(&setup->local, "SELECT @paxos_transfer_primary($1::int)", id);
 		if (await_row(setup, "SELECT FROM nodes WHERE is_last AND node_id <> $1::int", primary, NULL,
@@ -193,6 +226,7 @@ static enum exit_status restart(struct setup *setup)
 		restart_node(setup, last, started_at, is_physical);
 		restart_each(setup, "is_pending");
 	}
+	(void) try_lock(setup, "0");
 	left = ask_nodes(setup,
 					 "SELECT string_agg(node_id::text, ', ') FROM nodes WHERE is_pending OR started_at IS "
 					 "NULL OR problem IS NOT NULL",

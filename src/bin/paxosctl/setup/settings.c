@@ -151,6 +151,15 @@ static void check_not_on_command_line(struct setup *setup, const char *name, con
 				   name, value);
 }
 
+/* A member would restore its line.  On a restored server, the file belongs to no cluster, and the view cannot be read. */
+static void check_not_shared(struct setup *setup, const char *file, const char *name, const char *value)
+{
+	if (!setup->is_leaving && strcmp(basename(file), SHARED_SETTINGS_FILE) == 0 &&
+		PQntuples(sql_try(&setup->local, "SELECT FROM paxoskv.shared_configuration WHERE version > 0")) > 0)
+		setup_fail("%s is a shared setting\nHINT:  Change it to \"%s\" with \"paxosctl settings set\".", name,
+				   value);
+}
+
 static void plan_setting(struct setup *setup, const char *name, const char *value)
 {
 	const char *file;
@@ -159,6 +168,7 @@ static void plan_setting(struct setup *setup, const char *name, const char *valu
 		return;
 	check_not_on_command_line(setup, name, value);
 	file = find_file(setup, name);
+	check_not_shared(setup, file, name, value);
 	if (!setup->is_leaving)
 		plan_own_file(setup);
 	replace_line(setup,
