@@ -7,6 +7,7 @@ use warnings;
 use PaxosKV::Ctl;
 use PaxosKV::Health;
 use PaxosKV::Physical;
+use PaxosKV::Wire qw(query);
 use PaxosKV::Workload;
 use Test::More;
 
@@ -28,6 +29,15 @@ sub switch_over
 	return is($cluster->primary, $id, $name);
 }
 
+# Returns "t" if a standby has served the read, and otherwise the SQLSTATE.
+sub read_on
+{
+	my ($id, $mode) = @_;
+	my $wire = PaxosKV::Wire->new($cluster->node($id), user => 'app', database => $cluster->database, 'paxoskv.standby_reads' => $mode);
+	my $answer = $wire->login->{state} eq '00000' ? $wire->ask(query('SELECT pg_is_in_recovery()')) : $wire->login;
+	return $answer->{values}[0] // $answer->{state};
+}
+
 sub refuses
 {
 	my ($id, $old, $name) = @_;
@@ -42,6 +52,8 @@ $ctl->{program} = 'paxosctl';    # The current version is first in PATH.
 like(join('|', $ctl->run($_)), qr/^0\|.* \| primary .*\(3 rows\)/s, "the current paxosctl shows the $_ of 0.6.0") for 'status', 'nodes';
 upgrade(2);
 comes_to_be_healthy($cluster, $_, "node $_ expects no test logins from or at a node of 0.6.0") for 1, 2;
+is(read_on(2, 'bounded'), 't', 'a standby serves bounded reads under a primary of 0.6.0');
+is(read_on(2, 'fresh'), '57P03', '... but no fresh ones');
 switch_over(2, 'a primary of 0.6.0 hands over to an upgraded node');
 switch_over(1, '... which hands back');
 
@@ -64,6 +76,7 @@ my $primary = $cluster->settle;
 my $contents = 'SELECT ARRAY(SELECT c FROM counters AS c ORDER BY 1), ARRAY(SELECT a FROM accounts AS a WHERE balance <> 0 ORDER BY 1)';
 $cluster->is_everywhere($contents, $cluster->query($primary, $contents), 'all nodes have the same rows');
 comes_to_be_healthy($cluster, $primary, 'the upgraded cluster is healthy');
+is(read_on($_, 'fresh'), 't', "... and node $_ serves fresh reads") for $cluster->standbys;
 
 # The standby restarts, so that it has not been the primary since its start.
 my ($standby, $old) = $cluster->standbys;

@@ -163,7 +163,8 @@ class SqlRunner {
 	 * @param {string} sql
 	 */
 	#runOn(server, sql) {
-		// A role that may not call paxos_sync() can only read the node's copy as it is, and so can any role on a standby.
+		// A role that may not call paxos_sync() can only read the node's copy as it is.
+		// A standby may run version 0.6.0, which refuses that call.
 		const { physical, status } = latest.cluster;
 		const isStandby = physical && server.node_id !== status?.primary_id;
 		const consistency = this.consistency.disabled || isStandby ? "local" : this.consistency.value;
