@@ -74,8 +74,7 @@ void physical_board_attach(void)
 	pg_atomic_init_u64(&board->role_checked_ms, 0);
 	SpinLockInit(&board->freshness.mutex);
 	board->freshness.runner = NO_PROC;
-	ConditionVariableInit(&board->freshness.ended[0]);
-	ConditionVariableInit(&board->freshness.ended[1]);
+	pg_atomic_init_u32(&board->freshness.ends, 0);
 	SpinLockInit(&board->receiver.mutex);
 	board->receiver.procno = NO_PROC;
 	SpinLockInit(&board->senders.mutex);

@@ -42,7 +42,6 @@
 #include "postgres.h"
 
 #include "port/atomics.h"
-#include "storage/condition_variable.h"
 #include "storage/spin.h"
 
 #include "physical/rules/steward.h"
@@ -93,11 +92,10 @@ typedef struct FreshnessBoard
 	int runner; /* the backend that runs round n_begun, or NO_PROC */
 	uint64 n_begun;
 	uint64 n_passed;
-	uint64 slot; /* the read index of round n_passed */
-	ConditionVariable
-		ended[2]; /* for even and odd rounds, so that the end of one does not wake those who await the next */
-	bool is_wanted;    /* a session has asked for the next field, so the WAL keeper maintains it */
-	uint64 current_ms; /* this node has all commits from before that time, by boot_clock_ms(); or 0 */
+	uint64 slot;           /* the read index of round n_passed */
+	pg_atomic_uint32 ends; /* the futex at which backends await the end of a round */
+	bool is_wanted;        /* a session has asked for the next field, so the WAL keeper maintains it */
+	uint64 current_ms;     /* this node has all commits from before that time, by boot_clock_ms(); or 0 */
 } FreshnessBoard;
 
 typedef struct Sender

@@ -24,11 +24,12 @@
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
 #include "store/client/request.h"
+#include "store/shared/answers.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
-/* The waits normally end by a latch, so these only cover the cases in which nobody sets it. */
+/* The waits normally end when another process wakes this one, so these only cover the cases in which none does. */
 #define STEP_POLL_MS 1
 #define ROUND_POLL_MS 50
 #define RETRY_MS 10
@@ -36,6 +37,9 @@
 #define CONFLICT_MS 100
 /* With one in each turn of the WAL keeper, these cover about a minute. */
 #define SAMPLES_MAX 256
+
+/* The end of one round must not wake all that await the next. */
+#define ROUND_BIT(round) (1U << (round) % 2)
 
 #define board (&physical_board->freshness)
 
@@ -118,8 +122,8 @@ static void end_round(int code, Datum unused)
 	round = board->n_begun;
 	board->runner = NO_PROC;
 	SpinLockRelease(&board->mutex);
-	ConditionVariableSignal(&board->ended[(round + 1) % 2]);
-	ConditionVariableBroadcast(&board->ended[round % 2]);
+	futex_wake(&board->ends, ROUND_BIT(round), PG_INT32_MAX);
+	futex_wake(&board->ends, ROUND_BIT(round + 1), 1);
 }
 
 /* Never inlined, because of PG_TRY(). */
@@ -128,7 +132,6 @@ static pg_noinline bool lead_round(uint64 deadline)
 	volatile bool has_passed = false;
 	uint64 begun_ms = boot_clock_ms();
 
-	ConditionVariableCancelSleep();
 	PG_ENSURE_ERROR_CLEANUP(end_round, (Datum) 0);
 	{
 		uint64 slot;
@@ -166,6 +169,7 @@ bool freshness_await(uint64 deadline, uint64 *slot)
 		return false;
 	do
 	{
+		uint32 seen = pg_atomic_read_u32(&board->ends);
 		uint64 awaited;
 		bool leads;
 
@@ -184,10 +188,9 @@ bool freshness_await(uint64 deadline, uint64 *slot)
 		if (leads)
 			has_passed = lead_round(deadline);
 		else if (!has_passed)
-			(void) ConditionVariableTimedSleep(&board->ended[awaited % 2], ROUND_POLL_MS,
-											   compat_wait_event("PaxoskvPrimary"));
+			futex_sleep(&board->ends, seen, ROUND_BIT(awaited), ROUND_POLL_MS,
+						compat_wait_event("PaxoskvPrimary"));
 	} while (!has_passed && may_wait(deadline));
-	ConditionVariableCancelSleep();
 	SpinLockAcquire(&board->mutex);
 	*slot = board->slot;
 	SpinLockRelease(&board->mutex);

@@ -43,6 +43,25 @@ static uint32 bit_of(int procno)
 	return 1u << procno % 32;
 }
 
+void futex_wake(pg_atomic_uint32 *word, uint32 bits, int limit)
+{
+	pg_atomic_fetch_add_u32(word, 1);
+	(void) syscall(SYS_futex, &word->value, FUTEX_WAKE_BITSET, limit, NULL, NULL, bits);
+}
+
+void futex_sleep(pg_atomic_uint32 *word, uint32 seen, uint32 bits, long timeout_ms, uint32 event)
+{
+	struct timespec until;
+
+	clock_gettime(CLOCK_MONOTONIC, &until);
+	until.tv_nsec += timeout_ms * 1000000;
+	until.tv_sec += until.tv_nsec / 1000000000;
+	until.tv_nsec %= 1000000000;
+	pgstat_report_wait_start(event);
+	(void) syscall(SYS_futex, &word->value, FUTEX_WAIT_BITSET, seen, &until, NULL, bits);
+	pgstat_report_wait_end();
+}
+
 /* ---------------------------------------------------------------- workers */
 
 void answers_add(Answered *answered, int procno)
@@ -54,13 +73,8 @@ void answers_add(Answered *answered, int procno)
 void answers_wake(const Answered *answered)
 {
 	for (int i = 0; i < ANSWER_WORDS; i++)
-	{
-		if (answered->bits[i] == 0)
-			continue;
-		pg_atomic_fetch_add_u32(&answers->words[i], 1);
-		(void) syscall(SYS_futex, &answers->words[i].value, FUTEX_WAKE_BITSET, PG_INT32_MAX, NULL, NULL,
-					   answered->bits[i]);
-	}
+		if (answered->bits[i] != 0)
+			futex_wake(&answers->words[i], answered->bits[i], PG_INT32_MAX);
 }
 
 void answers_wake_one(int procno)
@@ -74,33 +88,16 @@ void answers_wake_one(int procno)
 /* ---------------------------------------------------------------- backends */
 
 /* Who sets the latch after the look at it changes the word, too, and then the kernel does not let this process sleep. */
-static void sleep_at_futex(long timeout_ms)
-{
-	int procno = compat_my_procno();
-	pg_atomic_uint32 *word = &answers->words[word_of(procno)];
-	uint32 seen = pg_atomic_read_u32(word);
-	struct timespec until;
-
-	pg_read_barrier();
-	if (MyLatch->is_set)
-		return;
-	clock_gettime(CLOCK_MONOTONIC, &until);
-	until.tv_nsec += timeout_ms * 1000000;
-	until.tv_sec += until.tv_nsec / 1000000000;
-	until.tv_nsec %= 1000000000;
-	(void) syscall(SYS_futex, &word->value, FUTEX_WAIT_BITSET, seen, &until, NULL, bit_of(procno));
-}
-
 void answers_await(uint64 waited_ms, long timeout_ms)
 {
 	uint32 event = compat_wait_event("PaxoskvRequest");
+	int procno = compat_my_procno();
+	pg_atomic_uint32 *word = &answers->words[word_of(procno)];
+	uint32 seen = pg_atomic_read_u32(word);
 
+	pg_read_barrier();
 	if (waited_ms >= FUTEX_MS)
-	{
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, timeout_ms, event);
-		return;
-	}
-	pgstat_report_wait_start(event);
-	sleep_at_futex(Min(timeout_ms, FUTEX_MS));
-	pgstat_report_wait_end();
+	else if (!MyLatch->is_set)
+		futex_sleep(word, seen, bit_of(procno), Min(timeout_ms, FUTEX_MS), event);
 }

@@ -34,4 +34,9 @@ extern void answers_wake_one(int procno);
 /* Like WaitLatch() on this process' latch, for a request that was submitted waited_ms ago.  It may return early. */
 extern void answers_await(uint64 waited_ms, long timeout_ms);
 
+/* For other waits of many processes.  Sleeps unless the word has changed since it was "seen", or until a signal arrives. */
+extern void futex_sleep(pg_atomic_uint32 *word, uint32 seen, uint32 bits, long timeout_ms, uint32 event);
+/* Changes the word, and wakes up to "limit" of the processes that have one of those bits. */
+extern void futex_wake(pg_atomic_uint32 *word, uint32 bits, int limit);
+
 #endif /* PAXOSKV_SHARED_ANSWERS_H */
