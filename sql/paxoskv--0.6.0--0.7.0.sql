@@ -43,9 +43,9 @@ RETURNS void
 AS 'MODULE_PATHNAME', 'paxoskv_check_restart'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-CREATE FUNCTION paxoskv.lock_restarts(holder text, ttl_ms integer)
+CREATE FUNCTION paxoskv.lock_configuration(holder text, ttl_ms integer)
 RETURNS boolean
-AS 'MODULE_PATHNAME', 'paxoskv_lock_restarts'
+AS 'MODULE_PATHNAME', 'paxoskv_lock_configuration'
 LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
 
 CREATE FUNCTION paxoskv.restart_node(node_id integer, started_at timestamptz, lowers boolean)
@@ -70,7 +70,7 @@ CREATE VIEW paxoskv.stat_configuration AS SELECT * FROM paxoskv.read_stat_config
 COMMENT ON FUNCTION paxoskv.configure(text[], text[], bigint) IS
 	'has the nodes check these settings and login rules, makes them the version after "replaces", and returns its number';
 COMMENT ON FUNCTION paxoskv.check_restart() IS 'fails unless the nodes would start with their present files, for "paxosctl restart"';
-COMMENT ON FUNCTION paxoskv.lock_restarts(text, integer) IS 'takes, renews or releases the lock that keeps two runs of "paxosctl restart" apart';
+COMMENT ON FUNCTION paxoskv.lock_configuration(text, integer) IS 'takes, renews or releases the lock that orders paxosctl''s changes and restarts';
 COMMENT ON FUNCTION paxoskv.restart_node(integer, timestamptz, boolean) IS 'asks a node to restart, for "paxosctl restart"';
 COMMENT ON FUNCTION paxoskv.read_shared_configuration() IS 'the rows of paxoskv.shared_configuration';
 COMMENT ON FUNCTION paxoskv.read_stat_configuration() IS 'the rows of paxoskv.stat_configuration';
@@ -91,7 +91,7 @@ COMMENT ON COLUMN paxoskv.stat_configuration.pending_restart IS 'settings whose 
 COMMENT ON COLUMN paxoskv.stat_configuration.only_lowers IS 'whether all of those have to be lowered on the primary first';
 
 REVOKE ALL ON FUNCTION paxoskv.configure(text[], text[], bigint), paxoskv.restart_node(integer, timestamptz, boolean),
-	paxoskv.check_restart(), paxoskv.lock_restarts(text, integer), paxoskv.read_shared_configuration(), paxoskv.read_stat_configuration() FROM PUBLIC;
+	paxoskv.check_restart(), paxoskv.lock_configuration(text, integer), paxoskv.read_shared_configuration(), paxoskv.read_stat_configuration() FROM PUBLIC;
 REVOKE ALL ON paxoskv.shared_configuration, paxoskv.stat_configuration FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_stat_configuration() TO pg_monitor;
 GRANT SELECT ON paxoskv.stat_configuration TO pg_monitor;

@@ -277,12 +277,7 @@ static bool check_timeout(int *seconds, void **extra, GucSource source)
 
 void archiving_install(void)
 {
-	int n;
-	struct config_generic **settings = compat_guc_variables(&n);
-
-	for (int i = 0; i < n; i++)
-		if (strcmp(settings[i]->name, "archive_timeout") == 0)
-			((struct config_int *) settings[i])->check_hook = check_timeout;
+	((struct config_int *) setting_find("archive_timeout"))->check_hook = check_timeout;
 }
 
 /*

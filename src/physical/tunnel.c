@@ -26,6 +26,7 @@
 #include "physical/senders.h"
 #include "physical/tunnel.h"
 #include "store/client/replies.h"
+#include "store/shared/restart.h"
 
 #define SOCKET_FILE NODE_DIRECTORY "/.s.PGSQL.5432"
 #define LOCK_FILE NODE_DIRECTORY "/lock"
@@ -100,20 +101,11 @@ pid_t tunnel_start_job(bool (*job)(const struct control *control), const struct 
 	_exit(job(control) ? 0 : 1);
 }
 
-char **tunnel_make_arguments(const List *words)
-{
-	char **arguments = palloc0((list_length(words) + 1) * sizeof(char *));
-
-	for (int i = 0; i < list_length(words); i++)
-		arguments[i] = list_nth(words, i);
-	return arguments;
-}
-
 /* libpq's variables in the server's environment are not meant for this connection. */
 pg_noreturn static void execute(List *words)
 {
 	extern char **environ;
-	char **arguments = tunnel_make_arguments(words);
+	char **arguments = restart_make_arguments(words);
 	List *variables = NIL;
 
 	for (char **variable = environ; *variable != NULL; variable++)
@@ -123,7 +115,7 @@ pg_noreturn static void execute(List *words)
 		psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, arguments[0]);
 	/* Errors go to the server log, but initdb's advice would mislead there. */
 	(void) dup2(open(DEVNULL, O_WRONLY), STDOUT_FILENO);
-	(void) execve(arguments[0], arguments, tunnel_make_arguments(variables));
+	(void) execve(arguments[0], arguments, restart_make_arguments(variables));
 	ereport(FATAL, (errcode_for_file_access(), errmsg("could not execute \"%s\": %m", arguments[0])));
 }
 
@@ -137,7 +129,7 @@ bool tunnel_run_from_path(List *words)
 	{
 		(void) dup2(open(DEVNULL, O_WRONLY), STDOUT_FILENO);
 		(void) execv("/bin/sh",
-					 tunnel_make_arguments(list_concat(list_make4("sh", "-c", "exec \"$@\"", "sh"), words)));
+					 restart_make_arguments(list_concat(list_make4("sh", "-c", "exec \"$@\"", "sh"), words)));
 		_exit(1);
 	}
 	return program > 0 && waitpid(program, &status, 0) == program && status == 0;

@@ -36,7 +36,4 @@ extern bool tunnel_query(const struct control *control, const char *sql, List **
 extern bool tunnel_query_member(const struct control *control, uint32 node_id, const char *sql,
 								List **values);
 
-/* Returns an array for execv(). */
-extern char **tunnel_make_arguments(const List *words);
-
 #endif /* PAXOSKV_PHYSICAL_TUNNEL_H */

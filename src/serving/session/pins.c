@@ -52,15 +52,10 @@ static void assign_seed(double value, void *extra)
 /* The setting keeps no value, and SET and set_config() have only this hook in common. */
 void session_watch_seed(void)
 {
-	int n;
-	struct config_generic **all = compat_guc_variables(&n);
+	struct config_real *seed = (struct config_real *) setting_find("seed");
 
-	for (int i = 0; i < n; i++)
-		if (strcmp(all[i]->name, "seed") == 0)
-		{
-			next_assign_seed = ((struct config_real *) all[i])->assign_hook;
-			((struct config_real *) all[i])->assign_hook = assign_seed;
-		}
+	next_assign_seed = seed->assign_hook;
+	seed->assign_hook = assign_seed;
 }
 
 /* The rewrite counts its rows for a table that no longer exists at the commit. */

@@ -62,7 +62,7 @@ extern bool files_override_rules(void);
 
 /* ---- trial.c and lockout.c raise an error that gives the reason. */
 
-extern void trial_check_settings(const List *settings);
+extern void trial_check_settings(const List *settings, bool is_restart);
 /* The file is what pg_hba.conf would be with the document's rules. */
 extern void lockout_check_rules(const char *path, const Document *document);
 extern void lockout_check_present_rules(void);

@@ -270,7 +270,7 @@ void files_check(const Document *document)
 
 	if (document->is_restart)
 	{
-		trial_check_settings(installed->settings);
+		trial_check_settings(installed->settings, true);
 		lockout_check_present_rules();
 		return;
 	}
@@ -278,7 +278,7 @@ void files_check(const Document *document)
 	if (!is_included())
 		check_writable(ConfigFileName);
 	if (!strings_are_equal(installed->settings, document->settings) || !is_included())
-		trial_check_settings(document->settings);
+		trial_check_settings(document->settings, false);
 	if (!strings_are_equal(installed->rules, document->rules))
 		check_rules(document);
 }
@@ -294,6 +294,11 @@ bool files_install(const Document *document)
 		 strings_are_equal(installed->settings, document->settings)))
 		return false;
 	files_check(document);
+	if (!has_rules && installed->version == document->version)
+		ereport(WARNING,
+				(errmsg("the shared rules in \"%s\" were edited, and are being restored", HbaFileName),
+				 errhint("Use \"paxosctl rules\", or remove the comment \"" SHARED_RULE_MARK
+						 "\" from a line of your own.")));
 	if (!has_rules)
 		replace_file(HbaFileName, format_rules(document->rules));
 	replace_file(settings_path(), format_settings(document));

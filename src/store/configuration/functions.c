@@ -39,7 +39,7 @@
 
 PG_FUNCTION_INFO_V1(paxoskv_configure);
 PG_FUNCTION_INFO_V1(paxoskv_check_restart);
-PG_FUNCTION_INFO_V1(paxoskv_lock_restarts);
+PG_FUNCTION_INFO_V1(paxoskv_lock_configuration);
 PG_FUNCTION_INFO_V1(paxoskv_restart_node);
 PG_FUNCTION_INFO_V1(paxoskv_read_shared_configuration);
 PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
@@ -53,14 +53,14 @@ PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
 /* In units of paxoskv.commit_timeout: how long the members get to check a proposal, and then to apply it. */
 #define PATIENCE_TIMEOUTS 3
 #define ORDER_MS 3000
-#define RESTART_LOCK_KEY "restart"
+#define LOCK_KEY "configuration_lock"
 
 #define SETTING_NAME "^[a-z_][a-z0-9_]*([.][a-z_][a-z0-9_]*)*$"
 /* These identify a node, name its files, or decide how it can be reached. */
 #define NODE_SETTINGS                                                                                        \
 	"^(paxoskv[.](node_id|peers|join|listen|sql_address|physical|cluster_name|database|tls.*)|"              \
 	"[^.]*(file|_dir|_directory)|paxoskv[.].*(_file|_directory)|include.*|port|listen_addresses|"            \
-	"unix_socket_.*|ssl|ssl_max_protocol_version|io_method|db_user_namespace|(dynamic_)?shared_memory_type|" \
+	"unix_socket_.*|ssl.*|io_method|db_user_namespace|(dynamic_)?shared_memory_type|"                        \
 	"cluster_name|primary_.*|"                                                                               \
 	"recovery_target.*|restore_command|synchronous_standby_names|hot_standby)$"
 
@@ -81,22 +81,11 @@ static bool matches(const char *pattern, const char *name)
 								  C_COLLATION_OID, 0, NULL);
 }
 
-static const struct config_generic *find_setting(const char *name)
-{
-	int n;
-	struct config_generic **all = compat_guc_variables(&n);
-
-	for (int i = 0; i < n; i++)
-		if (pg_strcasecmp(all[i]->name, name) == 0)
-			return all[i];
-	return NULL;
-}
-
 /* A library that is not loaded here, or an application, may define a name with a dot. */
 static void check_setting(const char *item)
 {
 	const char *name = setting_name(item);
-	const struct config_generic *setting = find_setting(name);
+	const struct config_generic *setting = setting_find(name);
 
 	if (strchr(item, '=') == NULL || !matches(SETTING_NAME, name) ||
 		(setting == NULL && !matches("^(?!paxoskv[.]).*[.]", name)))
@@ -164,7 +153,6 @@ static const char *client_address(void)
 typedef struct Member
 {
 	uint32 node_id;
-	bool is_voter;
 	bool answers;
 	bool is_checking; /* it has the tables, so its answer is worth waiting for */
 	struct configuration_report report;
@@ -190,7 +178,7 @@ static bool copy_members(Member members[PAXOS_MAX_MEMBERS], int *n, uint64 asked
 		const NodeState *node = &board->nodes[*n];
 		bool answers = node->connected && node->vitals_answered >= asked;
 
-		members[*n] = (Member){node->node_id, node->voter, answers && node->details.configuration.port != 0,
+		members[*n] = (Member){node->node_id, answers && node->details.configuration.port != 0,
 							   answers && (!paxoskv_physical || node->node_id == (uint32) paxoskv_node_id ||
 										   (node->vitals & VITAL_STREAMS) != 0),
 							   node->details.configuration};
@@ -256,12 +244,14 @@ pg_noreturn static void refuse_concurrent_change(void)
 					errdetail("Nothing was changed."), errhint("Look at it again, and repeat the change.")));
 }
 
-/* Returns NULL if all that have checked the proposal agree, and they are a majority of the voters. */
-static const char *find_objection(uint64 proposal)
+/*
+ * CF2: returns NULL if no member objects.  A change must not depend on the standbys' verdicts, because it may be undoing one that has broken their
+ * streams.  But a restart has no second check, and reaches every node that answers.
+ */
+static const char *find_objection(uint64 proposal, bool is_restart)
 {
 	Member members[PAXOS_MAX_MEMBERS];
 	int n = await_members(members, proposal, 0);
-	int margin = 0;
 
 	for (const Member *member = members; member < members + n; member++)
 	{
@@ -271,9 +261,10 @@ static const char *find_objection(uint64 proposal)
 			refuse_concurrent_change();
 		if (has_checked && member->report.refusal[0] != '\0')
 			return psprintf("On node %u, %s", member->node_id, member->report.refusal);
-		margin += !member->is_voter ? 0 : has_checked ? 1 : -1;
+		if (!has_checked && (member->node_id == (uint32) paxoskv_node_id || (is_restart && member->answers)))
+			return psprintf("Node %u has not checked it in time; see paxos_health()", member->node_id);
 	}
-	return margin > 0 ? NULL : "Too few voters have checked it in time; see paxos_health()";
+	return NULL;
 }
 
 static void withdraw_proposal(void)
@@ -283,7 +274,7 @@ static void withdraw_proposal(void)
 	command_submit_preparatory(&delete, 1);
 }
 
-static void propose(const char *text, const char *what)
+static void propose(const char *text, bool is_restart)
 {
 	struct operation put = policy_operation(OPERATION_PUT, PROPOSAL_KEY, text);
 	const char *objection;
@@ -293,11 +284,13 @@ static void propose(const char *text, const char *what)
 	if (policy_read(PROPOSAL_KEY, &revision) == NULL ||
 		strcmp(policy_read(PROPOSAL_KEY, &revision), text) != 0)
 		refuse_concurrent_change();
-	if ((objection = find_objection(revision)) == NULL)
+	if ((objection = find_objection(revision, is_restart)) == NULL)
 		return;
 	withdraw_proposal();
-	ereport(ERROR, (errcode(ERRCODE_CONFIG_FILE_ERROR), errmsg("%s was refused", what),
-					errdetail_internal("%s. Nothing was changed.", objection)));
+	ereport(ERROR,
+			(errcode(ERRCODE_CONFIG_FILE_ERROR),
+			 errmsg("the %s was refused", is_restart ? "restart" : "change of the shared configuration"),
+			 errdetail_internal("%s. Nothing was changed.", objection)));
 }
 
 static void commit(const char *text, uint64 version)
@@ -352,7 +345,7 @@ Datum paxoskv_configure(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the shared configuration is too large"),
 				 errdetail("The limit is %d kB.", DOCUMENT_BYTES_MAX / 1024)));
-	propose(text, "the change of the shared configuration");
+	propose(text, false);
 	commit(text, document.version);
 	PG_RETURN_INT64((int64) document.version);
 }
@@ -363,22 +356,22 @@ Datum paxoskv_check_restart(PG_FUNCTION_ARGS)
 	require_superuser("restart a node");
 	client_check_may_write("paxoskv.check_restart()");
 	require_cluster_version(7, FEATURE);
-	propose(document_encode(&(Document){.is_restart = true, .role = "", .client = ""}), "the restart");
+	propose(document_encode(&(Document){.is_restart = true, .role = "", .client = ""}), true);
 	withdraw_proposal();
 	PG_RETURN_VOID();
 }
 
-/* CF7: the lock is not in a partition of users, who could otherwise prevent all restarts.  A TTL of 0 releases it. */
-Datum paxoskv_lock_restarts(PG_FUNCTION_ARGS)
+/* CF7: the lock is not in a partition of users, who could otherwise prevent all changes.  A TTL of 0 releases it. */
+Datum paxoskv_lock_configuration(PG_FUNCTION_ARGS)
 {
 	const char *holder = TextDatumGetCString(PG_GETARG_DATUM(0));
 	uint32 length = (uint32) strlen(holder);
 	int32 ttl_ms = PG_GETARG_INT32(1);
-	struct operation change = policy_operation(ttl_ms > 0 ? OPERATION_PUT : OPERATION_DELETE,
-											   RESTART_LOCK_KEY, ttl_ms > 0 ? holder : NULL);
+	struct operation change =
+		policy_operation(ttl_ms > 0 ? OPERATION_PUT : OPERATION_DELETE, LOCK_KEY, ttl_ms > 0 ? holder : NULL);
 
-	require_superuser("restart a node");
-	client_check_may_write("paxoskv.lock_restarts()");
+	require_superuser("change the shared configuration");
+	client_check_may_write("paxoskv.lock_configuration()");
 	require_cluster_version(7, FEATURE);
 	change.ttl_ms = (uint64) Max(ttl_ms, 0);
 	change.precondition = PRECONDITION_ABSENT;

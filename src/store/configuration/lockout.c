@@ -13,6 +13,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "common/ip.h"
+#include "executor/spi.h"
 #include "libpq/crypt.h"
 #include "libpq/hba.h"
 #include "libpq/ifaddr.h"
@@ -25,6 +26,7 @@
 #include "base/host_port.h"
 #include "base/role_names.h"
 #include "pg_compat.h"
+#include "store/catalog/predefined_roles.h"
 #include "store/client/members.h"
 #include "store/configuration/document.h"
 #include "store/shared/settings.h"
@@ -309,6 +311,28 @@ static List *parse_rules(const char *path, bool raises_errors)
 	return error == NULL ? rules : NIL;
 }
 
+/* Other shards choose their roles and addresses themselves, so those are taken from their open connections. */
+static void check_other_shards(const Change *change)
+{
+	static const char text[] = "SELECT DISTINCT usename, pg_catalog.concat(pg_catalog.host(client_addr)) "
+							   "FROM pg_catalog.pg_stat_activity"
+							   " WHERE client_port IS NOT NULL AND usename IS NOT NULL";
+	Oid shard_role = get_role_oid(SHARD_ROLE, true);
+
+	SPI_connect();
+	if (SPI_execute(text, true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not read pg_stat_activity");
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		const char *role = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
+
+		if (OidIsValid(shard_role) && is_member_of_role_nosuper(get_role_oid(role, true), shard_role))
+			check_from(change, (Login){role, .database = paxoskv_database},
+					   SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2));
+	}
+	SPI_finish();
+}
+
 void lockout_check_present_rules(void)
 {
 	(void) parse_rules(HbaFileName, true);
@@ -334,6 +358,7 @@ void lockout_check_rules(const char *path, const Document *document)
 			check_from(&change, (Login){RELAY_ROLE, lfirst(cell), .needs_tls = relay_needs_tls}, host);
 		check_from(&change, (Login){DBA_ROLE, paxoskv_database, .needs_tls = true}, host);
 	}
+	check_other_shards(&change);
 	check_from(&change, (Login){document->role, .database = paxoskv_database}, document->client);
 	check_from(&change,
 			   (Login){GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false), .database = paxoskv_database}, "");

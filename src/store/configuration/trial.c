@@ -256,10 +256,31 @@ static void check_libraries(const List *settings, const char *name, const char *
 				  directory[0] != '\0');
 }
 
-void trial_check_settings(const List *shared)
+/* The trial opens no socket and reads no rules, because the running server has those.  A relative hba_file is fixed by the first start. */
+static void check_same_access(const List *settings)
+{
+	static const char *const names[] = {
+		"port",           "listen_addresses", "unix_socket_directories", "unix_socket_group",
+		"paxoskv.listen", "hba_file"};
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		const char *running = GetConfigOption(names[i], false, false);
+		const char *next = value_of(settings, names[i], running);
+
+		if (strcmp(next, running) != 0 && (strcmp(names[i], "hba_file") != 0 || is_absolute_path(next)))
+			ereport(ERROR,
+					(errmsg("the new value of %s cannot be tested, so first restart that server by hand",
+							names[i])));
+	}
+}
+
+void trial_check_settings(const List *shared, bool is_restart)
 {
 	const List *settings = list_settings(shared);
 
+	if (is_restart)
+		check_same_access(settings);
 	PG_TRY();
 	{
 		make_directory(settings);

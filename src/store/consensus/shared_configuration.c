@@ -76,12 +76,13 @@ void shared_configuration_heard(const struct configuration_report *report)
 	follow_order(report->order);
 }
 
-/* A node that is about to be cloned may have another system's tables, or none. */
-static bool has_tables(void)
+/* A node that is about to be cloned may have another system's tables, or none.  One that has read a version since its start has the right ones. */
+static bool has_tables(const ConfigurationBoard *board)
 {
 	if (RecoveryInProgress())
 		return HotStandbyActive() &&
-			   (pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_STREAMS) != 0;
+			   (board->version != 0 ||
+				(pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_STREAMS) != 0);
 	return paxos_shared->report.database == DATABASE_READY &&
 		   pg_atomic_read_u32(&paxos_shared->backup.lacks_state) == 0;
 }
@@ -100,7 +101,7 @@ void shared_configuration_step(const ConsensusWorker *consensus)
 	if (consensus->now_ms < board.order_until_ms)
 		follow_order(board.order);
 	if (board.n_done == board.n_wanted || (board.n_wanted == launched_for && consensus->now_ms < retry_ms) ||
-		!has_tables() || ending_is_asked())
+		!has_tables(&board) || ending_is_asked())
 		return;
 	if (worker != NULL && board.n_done < launched_for && GetBackgroundWorkerPid(worker, &pid) != BGWH_STOPPED)
 		return;

@@ -38,10 +38,36 @@ static int first_output[2];
 static char *notify_socket;
 static char notify_start;
 
+char **restart_make_arguments(const List *words)
+{
+	char **array = palloc0((list_length(words) + 1) * sizeof(char *));
+
+	for (int i = 0; i < list_length(words); i++)
+		array[i] = list_nth(words, i);
+	return array;
+}
+
+/* Adds an option for the file, unless the next start finds it without one.  The option would also outlast "pg_ctl restart". */
+static List *pin_file(List *words, const char *name, const char *path, const char *default_name)
+{
+	const char *configured = psprintf("%s/%s", DataDir, default_name);
+	ConfigVariable *first = NULL;
+	ConfigVariable *last = NULL;
+
+	(void) ParseConfigFile(ConfigFileName, false, NULL, 0, 0, DEBUG3, &first, &last);
+	(void) ParseConfigFile(PG_AUTOCONF_FILENAME, false, NULL, 0, 0, DEBUG3, &first, &last);
+	for (const ConfigVariable *line = first; line != NULL; line = line->next)
+		if (line->name != NULL && pg_strcasecmp(line->name, name) == 0)
+			configured = line->value;
+	return strcmp(configured, path) == 0 ? words : lappend(words, psprintf("--%s=%s", name, path));
+}
+
 /* The paths on the original command line may be relative to a directory that the server has left. */
 void restart_save_command_line(void)
 {
 	FILE *file = AllocateFile(COMMAND_LINE_FILE, "r");
+	char *config_option = psprintf("--config-file=%s", ConfigFileName);
+	bool has_paths = false;
 	List *words = NIL;
 	char *word = NULL;
 	size_t size = 0;
@@ -50,16 +76,19 @@ void restart_save_command_line(void)
 		ereport(FATAL,
 				(errcode_for_file_access(), errmsg("could not open file \"%s\": %m", COMMAND_LINE_FILE)));
 	while (getdelim(&word, &size, '\0', file) >= 0)
+	{
+		has_paths |= strcmp(word, config_option) == 0 && strcmp(llast(words), DataDir) == 0;
 		words = lappend(words, pstrdup(words == NIL ? my_exec_path : word));
+	}
 	free(word);
 	(void) FreeFile(file);
-	if (getenv(RESTARTED) == NULL)
-		words = list_concat(words, list_make5("-D", DataDir, psprintf("--config-file=%s", ConfigFileName),
-											  psprintf("--hba-file=%s", HbaFileName),
-											  psprintf("--ident-file=%s", IdentFileName)));
-	arguments = palloc0((list_length(words) + 1) * sizeof(char *));
-	for (int i = 0; i < list_length(words); i++)
-		arguments[i] = list_nth(words, i);
+	if (!has_paths)
+	{
+		words = list_concat(words, list_make3("-D", DataDir, config_option));
+		words = pin_file(words, "hba_file", HbaFileName, "pg_hba.conf");
+		words = pin_file(words, "ident_file", IdentFileName, "pg_ident.conf");
+	}
+	arguments = restart_make_arguments(words);
 	first_output[0] = dup(STDOUT_FILENO);
 	first_output[1] = dup(STDERR_FILENO);
 }

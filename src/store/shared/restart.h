@@ -6,11 +6,15 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
 #include "storage/ipc.h"
 
 /* A postmaster that has restarted itself has this in its environment, with the note of the one before. */
 #define RESTARTED "PAXOSKV_RESTARTED"
 #define COMMAND_LINE_FILE "/proc/self/cmdline"
+
+/* Returns the strings as an array for execv(). */
+extern char **restart_make_arguments(const List *words);
 
 /* ---- In the postmaster, while the library is preloaded */
 

@@ -658,3 +658,14 @@ void paxoskv_settings_log_directory(char directory[MAXPGPATH])
 	else
 		snprintf(directory, MAXPGPATH, "%s/paxoskv/pgsql_tmp_log", DataDir);
 }
+
+struct config_generic *setting_find(const char *name)
+{
+	int n;
+	struct config_generic **all = compat_guc_variables(&n);
+
+	for (int i = 0; i < n; i++)
+		if (pg_strcasecmp(all[i]->name, name) == 0)
+			return all[i];
+	return NULL;
+}

@@ -138,4 +138,7 @@ extern int paxoskv_settings_join(char addresses[][PAXOS_ADDRESS_MAX + 1]);
 /* Where the log is: paxoskv.log_directory, or its default in the data directory, which base backups leave out. */
 extern void paxoskv_settings_log_directory(char directory[MAXPGPATH]);
 
+/* Returns the record of any of the server's settings, or NULL. */
+extern struct config_generic *setting_find(const char *name);
+
 #endif /* PAXOSKV_SHARED_SETTINGS_H */

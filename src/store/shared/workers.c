@@ -16,6 +16,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/backend_status.h"
 #include "utils/guc.h"
+#include "utils/guc_tables.h"
 #include "utils/memutils.h"
 
 #include "pg_compat.h"
@@ -154,8 +155,22 @@ static const WorkerType *own_type(void)
 	return &worker_types[(uint8) MyBgworkerEntry->bgw_extra[0]];
 }
 
+static const struct config_int *parallel_workers;
+
+/* Any role can raise max_parallel_workers, and one query could then take the slots of all workers that are launched on demand. */
+static bool limit_parallel_workers(int *value, void **extra, GucSource source)
+{
+	if (source > PGC_S_ARGV)
+		*value = Min(*value, Max(parallel_workers->reset_val, max_worker_processes - workers_slots_needed()));
+	return true;
+}
+
 void workers_register(void)
 {
+	struct config_int *setting = (struct config_int *) setting_find("max_parallel_workers");
+
+	parallel_workers = setting;
+	setting->check_hook = limit_parallel_workers;
 	for (WorkerId id = 0; id < WORKER_IDS; id++)
 	{
 		BackgroundWorker worker = describe(id, 0);

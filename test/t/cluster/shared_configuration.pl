@@ -79,9 +79,9 @@ subtest 'refusals' => sub {
 subtest 'only superusers' => sub {
 	$cluster->query(
 		1, q{CREATE ROLE admin IN ROLE paxoskv_admin; CREATE ROLE writer IN ROLE paxoskv_writer;
-		GRANT EXECUTE ON FUNCTION paxoskv.configure, paxoskv.lock_restarts, paxoskv.restart_node TO admin});
+		GRANT EXECUTE ON FUNCTION paxoskv.configure, paxoskv.lock_configuration, paxoskv.restart_node TO admin});
 	is($cluster->try(1, "SET ROLE admin; SELECT $_")->{state}, '42501', "an administrator of keys cannot call $_")
-		for q{paxoskv.configure('{}', '{}', 4)}, 'paxoskv.restart_node(1, now(), false)', q{paxoskv.lock_restarts('', 1)},
+		for q{paxoskv.configure('{}', '{}', 4)}, 'paxoskv.restart_node(1, now(), false)', q{paxoskv.lock_configuration('', 1)},
 		q{paxos_put('configuration/9', '', 'paxoskv:cluster')};
 	my $key = sprintf 'configuration/%020d', 1;
 	is($cluster->try(1, "SET ROLE writer; SELECT $_")->{state}, '42501', "other roles cannot read it with $_")
@@ -141,20 +141,35 @@ subtest 'restarts' => sub {
 	$cluster->query(3, 'ALTER SYSTEM SET max_connections = 2');
 	like(ctl('restart'), qr/^2 (?!.*restarting).*On node 3, the server would not start/s, 'a node that would stay down prevents the restart');
 	$cluster->query(3, 'ALTER SYSTEM RESET max_connections');
+	$cluster->query(3, q{ALTER SYSTEM SET unix_socket_directories = '/missing'});
+	like(ctl('restart'), qr/^2 (?!.*restarting).*On node 3, the new value of unix_socket_directories cannot be tested/s, '... and so does a new socket');
+	$cluster->query(3, 'ALTER SYSTEM RESET unix_socket_directories');
 	$cluster->expect_refusals;
 	like(ctl('restart'), qr/^0 All nodes run.*(restarting node \d\n.*){2}restarting node $leader\n$/s, 'the leader restarts last');
 	is(everywhere('SHOW shared_buffers'), '3MB 3MB 3MB', '... and all have the setting');
 	is_deeply([ map { ($cluster->node($_)->pid_file)[0] } $cluster->ids ], \@pids, '... under the same process IDs');
+	unlike(slurp_file(file(1, 'postmaster.opts')), qr/hba.file/, '... and hba_file can still be changed');
 	unlike(ctl('restart'), qr/restarting/, 'a second run has nothing to do');
 
-	is($cluster->query(1, q{SELECT paxoskv.lock_restarts('another run', 600000), paxoskv.lock_restarts('a third', 600000)}), 't|f', 'restarts have a lock');
+	is($cluster->query(1, q{SELECT paxoskv.lock_configuration('another run', 600000), paxoskv.lock_configuration('a third', 600000)}), 't|f', 'restarts have a lock');
 	my $run = $ctl->start(qw(restart --all));
-	$cluster->wait_for('the second run', sub { $run->{handle}->pump_nb; $run->{err} =~ /waiting for the lock|restarting/ });
+	$cluster->wait_for('the second run', sub { $run->{handle}->pump_nb; $run->{err} =~ /waiting for another|restarting/ });
 	unlike($run->{err}, qr/restarting/, '... for which a second run waits');
-	$cluster->query(1, q{SELECT paxoskv.lock_restarts('another run', 500)});
+	$cluster->query(1, q{SELECT paxoskv.lock_configuration('another run', 500)});
 	like(join(' ', PaxosKV::Ctl::finish($run)), qr/^0 All nodes run.*(restarting node \d\n.*){3}/s, '... until that expires');
 	$cluster->wait_for_leader;
 	is(join('', sort map { (PaxosKV::Ctl->new($cluster, $_)->run(qw(ready primary)))[0] } $cluster->ids), '011', '"ready primary" holds for the leader');
+};
+
+subtest 'changes as people make them' => sub {
+	my @runs = map { PaxosKV::Ctl->new($cluster, $_)->start(qw(settings set), "app.n$_='a, b'") } $cluster->ids;
+	is(join('', map { (PaxosKV::Ctl::finish($_))[0] } @runs), '000', 'commands on all nodes at once succeed');
+	is($cluster->query(1, 'SHOW app.n1; SHOW app.n2; SHOW app.n3'), "a, b\na, b\na, b", '... and the quotes around a value are not part of it');
+	like(ctl(qw(settings set ssl_ciphers NULL)), qr/^2 .*cannot be shared/s, 'no TLS setting can lock out all clients at once');
+	$ctl->run_with(qq{host "one \\\n two\\\nthree" all 192.0.2.0/24 reject\n}, qw(rules set -));
+	is(everywhere(q{SELECT database FROM pg_hba_file_rules WHERE database::text ~ 'three'}), join(' ', ('{"one  twothree"}') x 3), 'a continued line keeps its text');
+	is($cluster->query(1, 'SET max_parallel_workers = 1000; SELECT current_setting($$max_worker_processes$$)::int - current_setting($$max_parallel_workers$$)::int'),
+		14, "a session cannot give paxoskv's worker slots to its queries");
 };
 
 subtest 'a new node' => sub {

@@ -21,6 +21,14 @@ like(ctl([ $all[0] ], qw(settings reset fsync)), qr/^2 .*is a standby/, 'a stand
 like(ctl(\@all, qw(rules add), 'host shop all all reject', 1), qr/^2 .*would lock out the nodes' relay role.*"shop"/s, 'a rule cannot lock out the nodes');
 like(ctl(\@all, qw(rules add), 'host all all 192.0.2.0/24 reject', 1), qr/^0 /, '... but can reject other addresses');
 
+$cluster->query($_, 'SELECT pg_wal_replay_pause()') for $cluster->standbys;
+is($cluster->try($primary, q{SET paxoskv.commit_timeout = '1s'; SELECT paxoskv.check_restart()}, database => 'postgres')->{state},
+	'F0000', 'a restart needs the verdict of each node that answers');
+is($cluster->try($primary, q{SET paxoskv.commit_timeout = '1s'; SELECT paxoskv.configure(settings || '{app.undo=on}', rules, version)
+	FROM (TABLE paxoskv.shared_configuration ORDER BY 1 DESC LIMIT 1) AS latest}, database => 'postgres')->{state},
+	'00000', '... but a change does not, so one that has cut off the standbys can be undone');
+$cluster->query($_, 'SELECT pg_wal_replay_resume()') for $cluster->standbys;
+
 $cluster->stop($all[0]);
 like(ctl([$primary], qw(settings set work_mem 10MB)), qr/^0 /, 'a change needs no more than a majority');
 like(ctl([$primary], qw(-T 5 restart --all)), qr/^2 .*too few other voters/s, 'a restart that would cost the majority is refused');
@@ -45,5 +53,15 @@ $cluster->query($primary, $_) for 'ALTER SYSTEM SET max_files_per_process = 900'
 $cluster->wait_for('the reload', sub { $cluster->query($primary, 'SELECT count(pending_restart) FROM paxoskv.stat_configuration', database => 'postgres') });
 like(ctl(\@all, 'restart'), qr/^0 (?!.*restarting node).*moving the primary/s, 'a local change restarts only its node');
 is($_->ask(query('INSERT INTO t VALUES (1) RETURNING current_setting($$work_mem$$)'))->{values}[0], '3MB', '... and sessions on the others go on') for @sessions;
+
+$primary = $cluster->settle;
+my ($alone) = $cluster->standbys;
+my $shared_rules = q{SELECT count(*) FROM pg_hba_file_rules WHERE address = '192.0.2.0'};
+$cluster->wait_for('the version', sub { $cluster->query($alone, 'SELECT version > 0 FROM paxoskv.stat_configuration WHERE node_id = ' . $alone, database => 'postgres') eq 't' });
+$cluster->kill($_) for grep { $_ != $alone } $cluster->ids;
+$cluster->wait_for('the end of the stream', sub { $cluster->query($alone, q{SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'}) == 0 });
+system('sed', '-i', '/192.0.2.0/d', $cluster->node($alone)->data_dir . '/pg_hba.conf') == 0 or die 'sed failed';
+$cluster->query($alone, 'SELECT pg_reload_conf()');
+ok($cluster->wait_for('the rule', sub { $cluster->query($alone, $shared_rules) }), 'a standby without a primary restores a rule that was overwritten');
 
 done_testing();

@@ -13,8 +13,6 @@
 /* A node may have a long shutdown checkpoint, or much WAL to replay. */
 #define RETURN_MS 600000
 #define OTHERS_MS 30000
-/* Longer than an order lasts, or a switchover takes to show. */
-#define LOCK_MS "15000"
 
 /* A node is ready if it would count in an election and in a commit.  The primary or leader comes last. */
 static const char nodes[] =
@@ -54,16 +52,11 @@ static const char *ask_nodes(struct setup *setup, const char *text, const char *
 }
 
 /* In a cluster that was set up by hand, the new primary may be out of reach after the switchover.  Stopping halfway would be worse than having no lock. */
-static bool try_lock(struct setup *setup, const char *ttl_ms)
+static bool try_lock(struct setup *setup, bool is_wanted)
 {
-	static const char text[] = "SELECT paxoskv.lock_restarts($1, $2::int)";
-	static const char *holder = NULL;
 	struct connection *primary = shared_try_writable(setup);
-	bool is_held;
+	bool is_held = primary == NULL || shared_lock(primary, is_wanted, true);
 
-	if (holder == NULL)
-		holder = random_hex(16);
-	is_held = primary == NULL || first_value(sql_try(primary, text, holder, ttl_ms))[0] == 't';
 	connection_pin(&setup->local, -1);
 	return is_held;
 }
@@ -86,14 +79,9 @@ static void await_turn(struct setup *setup, const char *id)
 			setup_fail("cannot restart node %s, because too few other voters are ready to serve without it\n"
 					   "HINT:  Repair them first; see \"paxosctl health\".",
 					   id);
-		if (try_lock(setup, LOCK_MS) && await_row(setup, text, id, NULL, 0) != NULL)
+		if (try_lock(setup, true) && await_row(setup, text, id, NULL, 0) != NULL)
 			return;
-		if (now_ms() >= until)
-			setup_fail(
-				"could not take the lock on restarts\n"
-				"HINT:  Wait until any other \"paxosctl restart\" has ended, and run this command again.");
-		if (is_first)
-			remark("waiting for the lock on restarts");
+		shared_note_wait(until, is_first);
 	}
 }
 
@@ -226,14 +214,14 @@ static enum exit_status restart(struct setup *setup)
 		restart_node(setup, last, started_at, is_physical);
 		restart_each(setup, "is_pending");
 	}
-	(void) try_lock(setup, "0");
+	(void) try_lock(setup, false);
 	left = ask_nodes(setup,
 					 "SELECT string_agg(node_id::text, ', ') FROM nodes WHERE is_pending OR started_at IS "
 					 "NULL OR problem IS NOT NULL",
 					 NULL);
 	if (left[0] != '\0')
 		complain("WARNING:  these nodes do not answer, refuse the latest version, or keep a higher value "
-				 "because the primary has it: %s\n"
+				 "that the primary or a prepared transaction needs: %s\n"
 				 "HINT:  See paxoskv.stat_configuration.",
 				 left);
 	else

@@ -21,7 +21,12 @@ const char *rules_next(const char **text)
 	bool is_quoted = false;
 
 	while (line != NULL && line[0] != '\0' && line[strlen(line) - 1] == '\\' && **text != '\0')
-		line = keep_format("%.*s %s", (int) strlen(line) - 1, line, next_item(text, '\n'));
+	{
+		const char *next = *text;
+		const char *rest = next_item(text, '\n');
+
+		line = keep_format("%.*s%.*s%s", (int) strlen(line) - 1, line, (int) strspn(next, " \t"), next, rest);
+	}
 	for (const char *at = line; at != NULL && *at != '\0'; at++)
 	{
 		is_quoted ^= *at == '"';

@@ -55,7 +55,7 @@ enum exit_status setup_run(struct session *session, const struct arguments *argu
 
 static void __attribute__((noreturn)) give_up(void)
 {
-	complain(run.has_changes ? "the setup is incomplete; run the command again to resume it"
+	complain(run.has_changes ? "the command has not finished; run it again to resume it"
 							 : "nothing was changed");
 	run.status = run.has_changes ? EXIT_UNKNOWN : EXIT_NOT_DONE;
 	longjmp(run.on_error, 1);

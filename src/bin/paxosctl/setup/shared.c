@@ -11,6 +11,10 @@
 #include "say.h"
 #include "shared.h"
 
+/* Longer than an order to restart lasts, or a switchover takes to show. */
+#define LOCK_MS "15000"
+#define LOCK_WAIT_MS 30000
+
 #define LATEST "(SELECT * FROM paxoskv.shared_configuration ORDER BY version DESC LIMIT 1) AS latest"
 /* Expressions on an element of column "settings". */
 #define NAME "split_part(setting, '=', 1)"
@@ -75,6 +79,27 @@ struct connection *shared_connect_for_change(struct setup *setup)
 	return writable;
 }
 
+bool shared_lock(struct connection *writable, bool is_wanted, bool may_fail)
+{
+	static const char text[] = "SELECT paxoskv.lock_configuration($1, $2::int)";
+	static const char *holder = NULL;
+
+	if (holder == NULL)
+		holder = random_hex(16);
+	return first_value(sql_run(writable, may_fail,
+							   (const char *const[]){text, holder, is_wanted ? LOCK_MS : "0", NULL}))[0] ==
+		   't';
+}
+
+void shared_note_wait(int64_t until, bool is_first)
+{
+	if (now_ms() >= until)
+		setup_fail("could not lock the shared configuration\n"
+				   "HINT:  Wait until any other change or restart has ended, or see \"paxosctl health\".");
+	if (is_first)
+		remark("waiting for another change or restart");
+}
+
 static enum exit_status show(struct setup *setup, const char *text, const char *value)
 {
 	struct connection *any = shared_connect(setup);
@@ -87,7 +112,8 @@ static enum exit_status show(struct setup *setup, const char *text, const char *
 
 /* ---------------------------------------------------------------- making a change */
 
-static void report_nodes(struct connection *connection, const char *version)
+/* Returns false if a node that is running has not applied the version. */
+static bool report_nodes(struct connection *connection, const char *version)
 {
 	static const char text[] =
 		"SELECT format('Node %s has not applied it yet: %s.', node_id, CASE WHEN version IS NULL THEN 'it "
@@ -103,6 +129,8 @@ static void report_nodes(struct connection *connection, const char *version)
 
 	for (int i = 0; i < PQntuples(rows); i++)
 		setup_print("%s", PQgetvalue(rows, i, 0));
+	return PQntuples(sql_try(connection, "SELECT FROM paxoskv.stat_configuration WHERE version < $1::bigint",
+							 version)) == 0;
 }
 
 /* The expressions can use the columns of the latest version, and the two values as $1 and $2. */
@@ -116,17 +144,23 @@ static enum exit_status change(struct setup *setup, struct connection *connectio
 				  2},
 		.effect = EFFECT_ONCE,
 		.no_limit = true};
+	int64_t until = now_ms() + LOCK_WAIT_MS;
 	enum exit_status status;
-	PGresult *row = ask(connection, &statement, timeout_of(setup->arguments), &status);
-	const char *version = keep_format("%s", first_value(row));
+	const char *version;
+	PGresult *row;
 
+	/* A configuration manager runs the same command on all nodes at once. */
+	for (bool is_first = true; !shared_lock(connection, true, false); is_first = false, setup_pause())
+		shared_note_wait(until, is_first);
+	row = ask(connection, &statement, timeout_of(setup->arguments), &status);
+	version = keep_format("%s", first_value(row));
 	PQclear(row);
+	(void) shared_lock(connection, false, true);
 	if (status != EXIT_DONE)
 		return status;
 	setup_note_change();
 	setup_print("The shared configuration is at version %s.", version);
-	report_nodes(connection, version);
-	return EXIT_DONE;
+	return report_nodes(connection, version) ? EXIT_DONE : EXIT_NOT_SO;
 }
 
 static const char *append_element(const char *elements, const char *text)
@@ -160,6 +194,14 @@ static const char *lower_name(const char *name)
 	return keep_text(copy);
 }
 
+/* A value that was pasted from postgresql.conf still has its quotes. */
+static const char *unquote(const char *value)
+{
+	const char *end = value[0] == '\'' ? strchr(value + 1, '\'') : NULL;
+
+	return end != NULL && end[1] == '\0' ? keep_format("%.*s", (int) (end - value - 1), value + 1) : value;
+}
+
 /* A pair can also be one word, as in postgres -c. */
 static enum exit_status set_settings(struct setup *setup)
 {
@@ -177,7 +219,8 @@ static enum exit_status set_settings(struct setup *setup)
 			setup_fail("no value is given for \"%s\"\nHINT:  Write NAME VALUE or NAME=VALUE.", name);
 		names = append_element(names, name);
 		settings = append_element(
-			settings, keep_format("%s=%s", name, *equals != '\0' ? equals + 1 : arguments->words[i]));
+			settings,
+			keep_format("%s=%s", name, unquote(*equals != '\0' ? equals + 1 : arguments->words[i])));
 	}
 	return change(setup, shared_connect_for_change(setup),
 				  "ARRAY(" WITHOUT_NAMES " UNION ALL (SELECT DISTINCT ON (" NAME

@@ -13,4 +13,9 @@ struct connection *shared_try_writable(struct setup *setup);
 /* Connects like those two, and fails if it finds no such connection. */
 struct connection *shared_connect_for_change(struct setup *setup);
 
+/* CF7: takes, renews or releases the lock on changes and restarts.  Returns false if another command has it, or after an error that may_fail allows. */
+bool shared_lock(struct connection *writable, bool is_wanted, bool may_fail);
+/* For a loop that waits for that lock.  Fails once the time has come. */
+void shared_note_wait(int64_t until, bool is_first);
+
 #endif /* SETUP_SHARED_H */
