@@ -71,6 +71,7 @@ void physical_board_attach(void)
 	pg_atomic_init_u64(&board->folded_slot, 0);
 	pg_atomic_init_u64(&board->keys_lsn, 0);
 	pg_atomic_init_u64(&board->visible_slot, 0);
+	pg_atomic_init_u64(&board->feedback_until_ms, 0);
 	pg_atomic_init_u64(&board->role_checked_ms, 0);
 	SpinLockInit(&board->freshness.mutex);
 	board->freshness.runner = NO_PROC;

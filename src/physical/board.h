@@ -156,8 +156,9 @@ typedef struct PhysicalBoard
 
 	/* Written by apply: the end of its last commit. */
 	pg_atomic_uint64 keys_lsn;
-	/* Written by readers: the store's tables have at least this slot. */
-	pg_atomic_uint64 visible_slot;
+	/* Written by readers. */
+	pg_atomic_uint64 visible_slot; /* the store's tables have at least this one */
+	pg_atomic_uint64 feedback_until_ms;
 
 	pg_atomic_uint64 role_checked_ms;
 	ReceiverBoard receiver;

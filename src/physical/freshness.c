@@ -8,7 +8,6 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
 #include "miscadmin.h"
@@ -60,7 +59,7 @@ static void check_own_snapshot(void)
 		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 						errmsg("canceling statement due to conflict with recovery"),
 						errdetail("The statement waits for replay, which may be waiting for the statement."),
-						errhint("Retry it. To avoid such conflicts, turn on hot_standby_feedback.")));
+						errhint("Retry it. To avoid such conflicts, do not turn off hot_standby_feedback.")));
 }
 
 static bool may_wait(uint64 deadline)
@@ -200,20 +199,13 @@ bool freshness_await(uint64 deadline, uint64 *slot)
 /* What one backend's snapshot has shown, all later ones show too. */
 static bool has_applied(uint64 slot)
 {
-	bool is_idle = !IsTransactionOrTransactionBlock();
-	MemoryContext caller = CurrentMemoryContext;
 	uint64 applied = pg_atomic_read_u64(&physical_board->visible_slot);
 
 	if (applied >= slot)
 		return true;
-	if (is_idle)
-		StartTransactionCommand();
 	PushActiveSnapshot(GetLatestSnapshot());
 	applied = store_applied_slot();
 	PopActiveSnapshot();
-	if (is_idle)
-		CommitTransactionCommand();
-	MemoryContextSwitchTo(caller);
 	pg_atomic_write_u64(&physical_board->visible_slot, applied);
 	return applied >= slot;
 }

@@ -18,24 +18,27 @@
 #include "utils/timeout.h"
 
 #include "pg_compat.h"
+#include "physical/board.h"
 #include "physical/freshness.h"
 #include "physical/readers.h"
 #include "serving/term/term.h"
 #include "store/client/port.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
+#include "store/shared/clock.h"
 #include "store/shared/settings.h"
 
 /* The replies to Parse, Close and Describe, and those that can come at any time. */
 #define PREPARING_REPLIES "13tTn"
 #define ASYNCHRONOUS_REPLIES "ANS"
+/* How long the WAL receiver sends feedback after the last read. */
+#define FEEDBACK_MS (10 * 60 * 1000)
 
 /* The level of paxoskv.standby_reads for which the current transaction, or else the next one, has been checked. */
 static int confirmed = STANDBY_READS_OFF;
 static bool was_canceled = false;
 /* The slot of a round that began after the current statement had arrived, or 0. */
 static uint64 statement_slot = 0;
-static bool has_read_keys = false;
 
 /* What the client has had done since the last ReadyForQuery. */
 static enum
@@ -73,14 +76,20 @@ static const char *explain_failure(bool is_fresh)
 			   : "Fresh reads on standbys are not possible until all nodes have been upgraded.";
 }
 
-/* A session that reads keys waits for those here too, because a statement's snapshot could block replay. */
+/* Most calls write nothing, because all readers share this word. */
+static void ask_for_feedback(void)
+{
+	uint64 until_ms = clock_ms() + FEEDBACK_MS;
+
+	if (pg_atomic_read_u64(&physical_board->feedback_until_ms) + 1000 < until_ms)
+		pg_atomic_write_u64(&physical_board->feedback_until_ms, until_ms);
+}
+
 static bool await_fresh_data(void)
 {
-	uint64 deadline = request_deadline();
 	uint64 slot;
 
-	if (!freshness_await(deadline, &slot) ||
-		(has_read_keys && !IsTransactionOrTransactionBlock() && !freshness_await_keys(deadline, slot)))
+	if (!freshness_await(request_deadline(), &slot))
 		return false;
 	statement_slot = progress == PROGRESS_NONE ? slot : 0;
 	return true;
@@ -190,8 +199,10 @@ static int flush(void)
 
 void readers_follow_setting(void)
 {
-	if (is_reader())
-		replies_set_tracker(before_reply, after_ready, flush);
+	if (!is_reader())
+		return;
+	ask_for_feedback();
+	replies_set_tracker(before_reply, after_ready, flush);
 }
 
 /* Only the simple protocol hides its portal.  In the extended one, the next message tells whether a statement follows. */
@@ -245,7 +256,7 @@ void readers_await_keys(void)
 	uint64 deadline = request_deadline();
 	uint64 slot = statement_slot;
 
-	has_read_keys = true;
+	ask_for_feedback();
 	if ((slot != 0 || freshness_await(deadline, &slot)) && freshness_await_keys(deadline, slot))
 		return;
 	CHECK_FOR_INTERRUPTS();

@@ -12,7 +12,9 @@
 #include "access/xlogrecovery.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
+#include "postmaster/interrupt.h"
 #include "replication/walreceiver.h"
+#include "utils/guc_tables.h"
 #include "storage/ipc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
@@ -384,6 +386,24 @@ static void add_ping(char *asks_for_keepalive)
 	connection.n_asked += *asks_for_keepalive != 0;
 }
 
+/*
+ * U44: without feedback, pruning on the primary makes replay wait for readers, and they in turn wait for replay.  It costs the primary some dead
+ * rows, so it is the default only while there are readers.  The receiver sends feedback at once after a reload.
+ */
+static void follow_readers(void)
+{
+	static const struct config_generic *setting = NULL;
+	bool is_wanted = clock_ms() < pg_atomic_read_u64(&physical_board->feedback_until_ms);
+
+	if (setting == NULL)
+		setting = setting_find("hot_standby_feedback");
+	if (is_wanted == hot_standby_feedback || setting->source > PGC_S_DYNAMIC_DEFAULT)
+		return;
+	SetConfigOption(setting->name, is_wanted ? "on" : "off", PGC_SIGHUP, PGC_S_DYNAMIC_DEFAULT);
+	ConfigReloadPending = true;
+	SetLatch(MyLatch);
+}
+
 static int receive(WalReceiverConn *unused, char **bytes, pgsocket *socket)
 {
 	StringInfoData body;
@@ -392,6 +412,7 @@ static int receive(WalReceiverConn *unused, char **bytes, pgsocket *socket)
 	*socket = connection.link.socket;
 	if (is_fenced())
 		proc_exit(0);
+	follow_readers();
 	while ((type = read_message(&body)) != 0 && type != 'd' && type != 'c')
 	{
 		/* The primary ends the stream this way when it shuts down. */

@@ -117,10 +117,11 @@ subtest 'keys' => sub {
 			. ask($wire, q{SELECT paxos_get('a', consistency => 'local')}),
 		3, 'and paxos_sync()');
 
-	is(behind($wire, \&prune_key, query(q{SELECT paxos_get('a')})), '40001', 'a read that blocks the replay that it needs fails soon');
-	$wire = session($standby, 'fresh', database => 'postgres');
-	ask($wire, q{SELECT paxos_get('a')});
-	is(behind($wire, \&prune_key, query(q{SELECT paxos_get('a')})), 5, '... but not a fresh one');
+	my $feedback = 'SELECT count(backend_xmin) FROM pg_stat_replication';
+	ok($cluster->wait_for('feedback', sub { $cluster->query($primary, $feedback) == 1 }), 'only the standby with readers sends feedback');
+	$cluster->query($standby, $_) for 'ALTER SYSTEM SET hot_standby_feedback = off', 'SELECT pg_reload_conf()';
+	ok($cluster->wait_for('its end', sub { $cluster->query($primary, $feedback) == 0 }), '... unless that is turned off');
+	is(behind($wire, \&prune_key, query(q{SELECT paxos_get('a')})), '40001', 'a read that then blocks the replay that it needs fails soon');
 };
 
 subtest 'the bound' => sub {
