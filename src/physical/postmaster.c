@@ -426,6 +426,7 @@ bool postmaster_runs_restored_data(void)
 	if (access(RECOVERY_SIGNAL_FILE, F_OK) != 0)
 		override("restore_command", "");
 	override("listen_addresses", "");
+	override("synchronous_standby_names", "");
 	override("archive_command", "");
 	override("archive_library", "");
 	(void) raise_resources(false);

@@ -15,7 +15,9 @@
 #include "common/controldata_utils.h"
 #include "common/relpath.h"
 #include "common/string.h"
+#include "common/string.h"
 #include "miscadmin.h"
+#include "utils/guc_tables.h"
 #include "storage/fd.h"
 
 #include "pg_compat.h"
@@ -24,6 +26,7 @@
 #include "physical/disk_space.h"
 #include "physical/local_wal.h"
 #include "physical/node_file.h"
+#include "base/shared_files.h"
 #include "physical/rejoin.h"
 #include "physical/repository.h"
 #include "physical/tablespaces.h"
@@ -575,6 +578,22 @@ static void stage_storage_fault(const struct control *control)
 	(void) FreeFile(file);
 }
 
+/* A node that needs a clone cannot apply the shared settings, because it gets those through its tables. */
+static void take_shared_setting(const struct control *control, const char *name)
+{
+	const struct config_generic *own = setting_find(name);
+	const char *file = own->source == PGC_S_FILE ? own->sourcefile : "";
+	/* If the setting is no longer shared, this node's copy of the shared value is obsolete. */
+	const char *sql = psprintf(
+		"SELECT coalesce(f.setting, boot_val) FROM pg_settings AS s LEFT JOIN pg_file_settings AS f"
+		" ON f.name = s.name AND f.sourcefile LIKE '%%/" SHARED_SETTINGS_FILE "' WHERE s.name = '%s' AND %s",
+		name, pg_str_endswith(file, "/" SHARED_SETTINGS_FILE) ? "true" : "f.name IS NOT NULL");
+	List *values;
+
+	if (!pg_str_endswith(file, PG_AUTOCONF_FILENAME) && tunnel_query(control, sql, &values) && values != NIL)
+		SetConfigOption(name, linitial(values), PGC_SIGHUP, PGC_S_FILE);
+}
+
 /* A page with a bad checksum on the primary is no reason to leave the cluster without a standby. */
 bool rejoin_stage_clone(const struct control *control)
 {
@@ -594,6 +613,8 @@ bool rejoin_stage_clone(const struct control *control)
 	/* U40: each attempt costs the primary a checkpoint, and would fill this node's disk. */
 	if ((parts = measure_clone(control, tablespaces)) == NIL || !disk_has_room_for_clone(parts))
 		return false;
+	take_shared_setting(control, "paxoskv.clone_stanza");
+	take_shared_setting(control, "paxoskv.clone_max_rate");
 	if (paxoskv_clone_stanza[0] != '\0' && repository_stage_clone(control))
 		return true;
 	empty_clone();

@@ -189,6 +189,9 @@ static const char *check_wal(List *history, XLogRecPtr start, XLogRecPtr end)
 		if (XLogReadRecord(reader, &error) == NULL)
 			return psprintf("The archive's WAL does not continue the primary's history at %X/%X.",
 							LSN_FORMAT_ARGS(at));
+		/* Replay would wait for a directory that may no longer exist on any node. */
+		if (XLogRecGetRmid(reader) == RM_TBLSPC_ID)
+			return "A tablespace has been created or dropped since the backup.";
 		kind = XLogRecGetRmid(reader) == RM_XLOG_ID ? XLogRecGetInfo(reader) & ~XLR_INFO_MASK : -1;
 		if (kind == XLOG_BACKUP_END && memcmp(XLogRecGetData(reader), &start, sizeof(start)) == 0)
 			has_ended = true;

@@ -11,8 +11,9 @@
 
 static struct login_result between(const NodeEvidence *from, const NodeEvidence *to)
 {
-	return from->answers && to->answers ? logins_between(from->id, to->id)
-										: (struct login_result){.outcome = LOGIN_EXEMPT};
+	return from->status->voter && from->answers && to->answers
+			   ? logins_between(from->id, to->id)
+			   : (struct login_result){.outcome = LOGIN_EXEMPT};
 }
 
 bool health_awaits_logins(const Evidence *evidence)

@@ -221,7 +221,8 @@ static void note_changes(struct config_generic *setting, const ConfigVariable *l
 	if (shared != NULL && (shared != find_line(lines, setting->name, false) ||
 						   (setting->source > PGC_S_FILE && !follows_primary(setting))))
 		own_configuration_add_name(report->overridden, setting->name);
-	if (change == 0)
+	/* "paxosctl join" sets this on the first node, where it matters only if the log is lost. */
+	if (change == 0 || strcmp(setting->name, "paxoskv.join") == 0)
 		return;
 	report->only_lowers = change < 0 && (report->only_lowers || report->pending[0] == '\0');
 	own_configuration_add_name(report->pending, setting->name);

@@ -42,7 +42,7 @@ typedef enum Vital
 	VITAL_CLONES = 1 << 23,
 	VITAL_ARCHIVING_FAILS = 1 << 24,
 	VITAL_LISTENS_LOCALLY = 1 << 25,
-	VITAL_PROBES_LOGINS = 1 << 27,  /* U34: it makes test logins at the other voters */
+	VITAL_PROBES_LOGINS = 1 << 27,  /* U34: as a voter, it makes test logins at the others */
 	VITAL_ACCEPTS_PROBES = 1 << 28, /* and theirs should work */
 	VITAL_REFUSES_WRITES = 1 << 29, /* unarchived WAL has nearly filled its disk */
 	VITAL_HAS_UNREADABLE_FILE = 1 << 30,

@@ -31,7 +31,7 @@ system_or_bail('cp', '-r', '/usr/lib/locale/C.utf8', "$files/locales/$_.utf8") f
 $ENV{LOCPATH} = "$files/locales";
 $cluster->plain_server(1, @patient, @certificate, "ssl_ca_file = '" . $certificates->file('company.crt') . "'", "listen_addresses = '127.0.0.1'",
 	"shared_preload_libraries = 'auto_explain'", "lc_monetary = 'yy_YY.utf8'", "archive_command = 'bin/push --to=archive/%f %p'",
-	"log_statement = 'ddl'", "work_mem = '5MB'", "include_if_exists 'paxoskv_shared.conf'");
+	"app.profile = 'live'", "timezone_abbreviations = 'India'", "log_statement = 'ddl'", "work_mem = '5MB'", "include_if_exists 'paxoskv_shared.conf'");
 make_path(data(1) . '/bin', data(1) . '/archive', map { "$files/$_" } qw(taken locked/moved unmounted));
 write_file(1, $_, 'nobody') for qw(bin/push banned prices.csv);
 write_file(1, 'paxoskv_shared.conf', "work_mem = '6MB'", "app.key = 'hidden'");
@@ -43,6 +43,7 @@ CREATE ROLE app LOGIN PASSWORD 'apple';
 CREATE ROLE audited;
 ALTER ROLE audited SET session_preload_libraries = passwordcheck;
 CREATE DATABASE shop;
+CREATE DATABASE old TEMPLATE template0 ENCODING LATIN1 LOCALE 'C';
 CREATE TABLESPACE taken LOCATION '$files/taken';
 CREATE TABLESPACE locked LOCATION '$files/locked/moved';
 CREATE TABLESPACE unmounted LOCATION '$files/unmounted';
@@ -57,6 +58,7 @@ CREATE FOREIGN TABLE prices (name text) SERVER files OPTIONS (filename 'prices.c
 CREATE FUNCTION autoinc() RETURNS trigger LANGUAGE c AS '$libdir/autoinc';
 CREATE TEXT SEARCH DICTIONARY alike (TEMPLATE = synonym, SYNONYMS = synonym_sample);
 SQL
+on(1, q{ALTER DATABASE old SET app.shop = E'caf\xe9'}, 'old');
 $cluster->node(1)->restart;
 like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 /, 'a server with many dependencies begins a cluster');
 on(1, "ALTER SYSTEM SET work_mem = '7MB'");
@@ -71,7 +73,8 @@ subtest 'a machine that lacks them' => sub {
 	$node->stop;
 	$node->{_install_path} = "$files/pg";
 	my ($libraries, $shared) = map { $node->config_data($_) } '--pkglibdir', '--sharedir';
-	unlink map({ "$libraries/$_.so" } qw(auto_explain passwordcheck autoinc)), "$shared/extension/tcn.control", "$shared/tsearch_data/synonym_sample.syn";
+	unlink map({ "$libraries/$_.so" } qw(auto_explain passwordcheck autoinc)), "$shared/extension/tcn.control", "$shared/timezonesets/India",
+	  "$shared/tsearch_data/synonym_sample.syn";
 	append_to_file("$shared/extension/file_fdw.control", "default_version = '0.9'\n");
 	$node->start;
 	rename "$files/$_", "$files/$_.away" or die "$_: $!" for qw(locked/moved unmounted);
@@ -79,10 +82,11 @@ subtest 'a machine that lacks them' => sub {
 
 	my $before = $cluster->footprint(2);
 	my $result = $cluster->set_up(2, 'join', '-y');
-	like($result, qr/^2 .*found 7 obstacles.*nothing was changed/s, 'is refused');
+	like($result, qr/^2 .*found 8 obstacles.*nothing was changed/s, 'is refused');
 	ok($cluster->footprint(2) eq $before, '... and unchanged');
 	like($result, qr/paxosctl: (?!WARNING).*$_->[0].*\nDETAIL:  .*$_->[1]/, "$_->[1] is an obstacle") for (
 		[ 'lacks "auto_explain"', 'shared_preload_libraries' ],
+		[ 'lacks "India"', 'timezone_abbreviations' ],
 		[ 'locale "yy_YY.utf8"', 'lc_monetary' ],
 		[ 'locale "xx_XX.utf8"', 'collation "local" in database "shop"' ],
 		[ 'extension "tcn"', 'database "shop"' ],
@@ -112,6 +116,9 @@ subtest 'the plan' => sub {
 	write_file(1, 'pg_hba.conf', split /\n/, $rules =~ s/all all trust/all all scram-sha-256/r);
 	like($cluster->set_up(2, 'join', '--dry-run'), qr/^0 .*\+ local all "$superuser" peer\n *\+ local all app/s, "keeps the command's own login working");
 	write_file(1, 'pg_hba.conf', split /\n/, $rules);
+	on(2, "ALTER SYSTEM SET log_statement = 'all'");
+	like($cluster->set_up(2, 'join', '--dry-run'), qr/^0 .*keeps its own value of log_statement/s, 'names a value that will differ');
+	on(2, 'ALTER SYSTEM RESET log_statement');
 };
 
 subtest 'a machine that has followed the hints' => sub {
@@ -126,6 +133,7 @@ subtest 'a machine that has followed the hints' => sub {
 	is(log_in("$port host=127.0.0.1 password=apple sslmode=verify-full sslrootcert=" . $certificates->file('company.crt')), 'app', 'a client that verifies certificates accepts it');
 	like(log_in($port), qr/no password supplied/, 'it has the local rules');
 	like(read_file(2, 'pg_hba.conf'), qr/^host shop app \S+ scram-sha-256\t# shared by paxoskv$/m, '... and the shared ones, with their mark');
+	is(on(2, 'SHOW app.profile'), 'live', 'a setting whose name only ends like that of a file is copied');
 	is(read_file(2, 'paxoskv_shared.conf'), read_file(1, 'paxoskv_shared.conf'), 'it has the shared settings in place of its own');
 	is(on(2, "SELECT string_agg(setting, ' ' ORDER BY seqno) FROM pg_file_settings WHERE name IN ('work_mem', 'app.key')") =~ s/(\S+) (\S+)$/join ' ', sort $1, $2/er,
 		'5MB 6MB hidden', "... in no other layer, and without the member's override");

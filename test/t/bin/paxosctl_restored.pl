@@ -29,7 +29,11 @@ sub backed_up
 
 $first->append_conf('postgresql.conf', "archive_mode = on\narchive_command = '" . $repository->archive_command . "'");
 $first->append_conf('pg_hba.conf', 'local replication all trust');
+$first->append_conf('postgresql.conf', "max_wal_senders = 5\nmax_worker_processes = 22");
 $first->restart;
+on(1, "SELECT pg_create_physical_replication_slot('standby')");
+like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^2 .*Set max_wal_senders to 10 on each standby/s, 'init does not stop the standbys of a server');
+on(1, "SELECT pg_drop_replication_slot('standby')");
 $repository->run($first, 'stanza-create');
 like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 /, 'a server becomes a cluster');
 is(backed_up(), 'ca.crt server.crt server.key', 'pg_basebackup copies no secret of the cluster');
@@ -49,6 +53,8 @@ like($cluster->set_up(3, 'join', '-y'), qr/^0 .*The cluster is healthy/s, '... s
 like(health(), qr/^0\|/, 'the hosts of one cluster are healthy');
 
 on(1, "SELECT paxos_put('fruit', 'pear')");
+# A server that once had plain standbys still has this line, and the init after a restore must not wait for those.
+$first->append_conf('postgresql.conf', "synchronous_standby_names = 'gone'");
 $repository->run($first, 'backup', '--start-fast');
 $repository->archive_all($first);
 append_to_file($cluster->node($_)->data_dir . '/paxoskv_restored', '') for 1 .. 3;

@@ -5,6 +5,7 @@ use warnings;
 
 use PaxosKV::Cluster;
 use PaxosKV::Ctl;
+use PaxosKV::Wire;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -166,6 +167,9 @@ subtest 'changes as people make them' => sub {
 	is(join('', map { (PaxosKV::Ctl::finish($_))[0] } @runs), '000', 'commands on all nodes at once succeed');
 	is($cluster->query(1, 'SHOW app.n1; SHOW app.n2; SHOW app.n3'), "a, b\na, b\na, b", '... and the quotes around a value are not part of it');
 	like(ctl(qw(settings set ssl_ciphers NULL)), qr/^2 .*cannot be shared/s, 'no TLS setting can lock out all clients at once');
+	$cluster->query(3, 'CREATE ROLE link LOGIN IN ROLE paxoskv_shard');
+	my $link = PaxosKV::Wire->new($cluster->node(3), user => 'link', database => $cluster->database);
+	like(ctl(qw(rules add), 'local all link reject', 1), qr/^2 .*would lock out role "link"/s, 'a rule cannot lock out another shard');
 	$ctl->run_with(qq{host "one \\\n two\\\nthree" all 192.0.2.0/24 reject\n}, qw(rules set -));
 	is(everywhere(q{SELECT database FROM pg_hba_file_rules WHERE database::text ~ 'three'}), join(' ', ('{"one  twothree"}') x 3), 'a continued line keeps its text');
 	is($cluster->query(1, 'SET max_parallel_workers = 1000; SELECT current_setting($$max_worker_processes$$)::int - current_setting($$max_parallel_workers$$)::int'),

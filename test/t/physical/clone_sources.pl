@@ -105,6 +105,9 @@ subtest 'a backup that has a tablespace which was dropped since' => sub {
 	$cluster->change('ALTER TABLE fruit SET TABLESPACE pg_default; DROP TABLESPACE early');
 	like(rebuild(), qr/^primary: pgBackRest has failed/, 'is not used');
 	is(join(' ', glob "$disks/early/*"), '', '... and nothing is written to that directory');
+	back_up($cluster->node($cluster->primary));
+	$cluster->change("CREATE TABLESPACE brief LOCATION '$disks/early'; DROP TABLESPACE brief");
+	like(rebuild(), qr/^primary: A tablespace has been created/, 'nor is one from before a tablespace that came and went');
 };
 
 # The node's own recovery fails for the same reason, so the first clone is the remedy of U39.
@@ -140,6 +143,12 @@ subtest "another server's backup" => sub {
 	like(rebuild(), qr/^primary: .*timeline history/, '... nor if the cluster has left its timeline before it');
 	$copy->stop('immediate');
 	$cluster->is_everywhere('SELECT sum(n) FROM fruit', 15, 'all nodes have the rows');
+};
+
+subtest 'a shared setting that the node has not applied' => sub {
+	$cluster->query(($cluster->standbys)[0], 'SELECT pg_wal_replay_pause()');
+	$cluster->query($cluster->primary, q{SET paxoskv.commit_timeout = '1s'; SELECT paxoskv.configure('{paxoskv.clone_stanza=}', '{}', 0)}, database => 'postgres');
+	is(rebuild(), 'primary', 'counts for its clone');
 };
 
 done_testing();

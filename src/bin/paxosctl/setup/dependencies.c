@@ -15,8 +15,7 @@
 #define PROGRAM_PATH ".:/usr/local/bin:/usr/local/sbin:/usr/bin:/usr/sbin:/bin"
 #define WORD_SEPARATORS " \t'\"=;&|()<>`"
 /* The part of a collation's version that belongs to its library. */
-#define LIBRARY_VERSION(function, provider)                                                                  \
-	"substring(" function "(oid) FROM CASE " provider " WHEN 'c' THEN '^\\d+[.]\\d+' ELSE '^\\d+' END)"
+#define LIBRARY_VERSION(function) "substring(" function "(oid) FROM '^\\d+[.]\\d+')"
 
 struct survey
 {
@@ -153,9 +152,9 @@ static void check_locale(struct survey *survey, bool is_obstacle, const char *lo
 static void check_collations(struct survey *survey, const PGresult *rows)
 {
 	static const char text[] = "SELECT version FROM (SELECT " LIBRARY_VERSION(
-		"pg_collation_actual_version",
-		"collprovider") " AS version FROM pg_collation WHERE collprovider::text = $1) AS own WHERE version "
-						"IS NOT NULL LIMIT 1";
+		"pg_collation_actual_version") " AS version FROM pg_collation WHERE collprovider::text = $1) AS own "
+									   "WHERE version "
+									   "IS NOT NULL LIMIT 1";
 
 	for (int i = 0; i < PQntuples(rows); i++)
 	{
@@ -190,6 +189,8 @@ static void check_setting(struct survey *survey, const char *name, const char *v
 		check_locale(survey, is_global, value, user);
 	else if (has_suffix(name, "_command"))
 		check_command(survey, value, user);
+	else if (strcmp(name, "timezone_abbreviations") == 0)
+		check_file(survey, is_global, value, "$sharedir/timezonesets", user);
 	else if (has_suffix(name, "file"))
 		check_file(survey, false, value, ".", user);
 	else if (has_suffix(name, "_preload_libraries") || has_suffix(name, "_library"))
@@ -202,14 +203,15 @@ static void check_setting(struct survey *survey, const char *name, const char *v
 static void check_settings(struct survey *survey)
 {
 	const PGresult *copied = survey->node->settings;
-	/* A default needs no line in any file. */
+	/* A default needs no line in any file.  A database's values are in its own encoding, so only those that may name something are read. */
 	const PGresult *others =
-		sql_rows(&survey->setup->member,
-				 "SELECT DISTINCT split_part(item, '=', 1), substr(item, strpos(item, '=') + 1) FROM "
-				 "pg_db_role_setting, unnest(setconfig) AS item WHERE $1::boolean"
-				 " UNION SELECT name, regexp_replace(setting, '^FILE:', '') FROM pg_settings WHERE name = "
-				 "'krb_server_keyfile' AND source = 'default'",
-				 survey->node->is_physical ? "true" : "false");
+		sql_try(&survey->setup->member,
+				"SELECT DISTINCT split_part(item, '=', 1), substr(item, strpos(item, '=') + 1) FROM "
+				"pg_db_role_setting, unnest(setconfig) AS item WHERE $1::boolean"
+				" AND split_part(item, '=', 1) ~ '^lc_|(_command|_file|_librar(y|ies)|_abbreviations)$'"
+				" UNION SELECT name, regexp_replace(setting, '^FILE:', '') FROM pg_settings WHERE name = "
+				"'krb_server_keyfile' AND source = 'default'",
+				survey->node->is_physical ? "true" : "false");
 
 	for (int i = 0; i < PQntuples(copied); i++)
 		check_setting(survey, PQgetvalue(copied, i, 0),
@@ -224,7 +226,7 @@ static void check_uncopied_files(struct survey *survey)
 	static const char text[] =
 		"SELECT name FROM (SELECT DISTINCT ON (1) lower(name) AS name, setting, sourcefile FROM "
 		"pg_file_settings ORDER BY 1, seqno DESC) AS last"
-		" WHERE name ~ '(file|_dir|_directory)$' AND setting <> '' AND " SETTING_LAYER " <> 'shared'"
+		" WHERE name ~ '^(" FILE_SETTINGS ")$' AND setting <> '' AND " SETTING_LAYER " <> 'shared'"
 		" AND name !~ "
 		"'^((data|paxoskv[.]log)_directory|(hba|ident|external_pid|promote_trigger|ssl_key|paxoskv[.](secret|"
 		"tls_cert|tls_key|tls_ca))_file)$'"
@@ -281,9 +283,9 @@ static void check_database(struct survey *survey, struct connection *database, c
 	static const char collations[] =
 		"SELECT format('collation \"%s\" in database \"%s\"', collname, current_database()), collcollate, "
 		"collctype, collprovider, " LIBRARY_VERSION(
-			"pg_collation_actual_version",
-			"collprovider") " FROM pg_collation AS c WHERE EXISTS (SELECT FROM pg_depend WHERE (refclassid, "
-							"refobjid) = (c.tableoid, c.oid))";
+			"pg_collation_actual_version") " FROM pg_collation AS c WHERE EXISTS (SELECT FROM pg_depend "
+										   "WHERE (refclassid, "
+										   "refobjid) = (c.tableoid, c.oid))";
 	static const char files[] =
 		"SELECT probin, $1::text, 'a function' FROM pg_proc AS p WHERE probin IS NOT NULL AND oid >= 16384"
 		" AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (p.tableoid, p.oid, 'e'))"
@@ -308,8 +310,8 @@ static void check_all_databases(struct survey *survey)
 	const PGresult *rows = sql_rows(
 		&setup->member,
 		"SELECT format('database \"%s\"', datname), datcollate, datctype, datlocprovider, " LIBRARY_VERSION(
-			"pg_database_collation_actual_version",
-			"datlocprovider") ", datname, datallowconn AND datconnlimit <> -2 FROM pg_database");
+			"pg_database_collation_actual_version") ", datname, datallowconn AND datconnlimit <> -2 FROM "
+													"pg_database");
 
 	check_collations(survey, rows);
 	setup->watcher = connection_duplicate(&setup->member, "");

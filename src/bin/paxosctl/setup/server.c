@@ -137,7 +137,8 @@ static void connect_locally(struct setup *setup)
 const char *local_find_broken_line(struct setup *setup)
 {
 	static const char text[] =
-		"SELECT format('line %s of \"%s\": %s', sourceline, sourcefile, error) FROM pg_file_settings AS f"
+		"SELECT format('line %s of \"%s\": %s', sourceline, sourcefile, concat_ws(': ', name, error)) FROM "
+		"pg_file_settings AS f"
 		" WHERE error IS NOT NULL AND sourcefile IS NOT NULL AND NOT EXISTS"
 		" (SELECT FROM pg_settings AS s WHERE lower(s.name) = lower(f.name) AND context = 'postmaster')"
 		" UNION ALL SELECT concat(" RULE_PLACE

@@ -27,8 +27,8 @@
 	"standby_names"
 /* These describe the machine, or its place among other servers. */
 #define UNCOPIED_SETTINGS                                                                                    \
-	"^(" NODE_SETTINGS "|" REPLICATION_SETTINGS                                                              \
-	"|paxoskv[.](sql_address|tls|suspend_at)|.*(file|_dir|_directory)|port|listen_addresses|"                \
+	"^(" NODE_SETTINGS "|" REPLICATION_SETTINGS "|paxoskv[.](sql_address|tls|suspend_at)|" FILE_SETTINGS     \
+	"|port|listen_addresses|"                                                                                \
 	"unix_socket_.*|cluster_name|dynamic_shared_memory_type|ssl|ssl_passphrase_.*)$"
 
 /* ---------------------------------------------------------------- lines */
@@ -318,9 +318,15 @@ void settings_plan_copies(struct setup *setup, const struct node_spec *node)
 	for (int i = 0; i < PQntuples(node->settings); i++)
 	{
 		const char *name = PQgetvalue(node->settings, i, 0);
+		const char *value = settings_choose_value(setup, node, name);
 
+		/* A former standby may have it from an old copy of its primary. */
+		if (strcmp(value, members_value(find_layers(node, name))) != 0)
+			complain("WARNING:  this server keeps its own value of %s, which differs from the cluster's\n"
+					 "HINT:  If that is not intended, first use ALTER SYSTEM RESET.",
+					 name);
 		if (strstr(planned, keep_format(" %s ", name)) == NULL)
-			plan_copy(setup, node, name, settings_choose_value(setup, node, name));
+			plan_copy(setup, node, name, value);
 	}
 }
 
@@ -469,15 +475,30 @@ static const char *choose_listen_addresses(struct setup *setup, const struct nod
 	return node->members != NULL ? listen_like_member(setup, configured, host) : "*";
 }
 
+static bool has_standbys(struct setup *setup)
+{
+	return sql_is_true(
+		&setup->local,
+		"SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical')"
+		" OR EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walsender' AND datid IS NULL)");
+}
+
+/* Physical mode raises max_wal_senders, which stops a standby just as more worker slots do. */
+static void check_wal_senders(struct setup *setup)
+{
+	if (atoi(sql_setting(&setup->local, "max_wal_senders")) < SENDERS_AND_SLOTS_MIN && has_standbys(setup))
+		setup_fail(
+			"paxoskv needs more WAL senders, but adding them would stop this server's physical standbys\n"
+			"HINT:  Set max_wal_senders to %d on each standby, and restart it. Then do the same here.",
+			SENDERS_AND_SLOTS_MIN);
+}
+
 /*
  * A hot standby pauses its recovery if its primary has more worker slots than it has itself.  We cannot see its setting, so the user
  * has to raise both.
  */
 static int choose_worker_slots(struct setup *setup, const struct node_spec *node, bool adds_library)
 {
-	static const char has_standby[] =
-		"SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical')"
-		" OR EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walsender' AND datid IS NULL)";
 	int configured = atoi(settings_choose_value(setup, node, "max_worker_processes"));
 	int wanted = configured + (adds_library ? WORKER_SLOTS : 0);
 	bool streams;
@@ -486,7 +507,7 @@ static int choose_worker_slots(struct setup *setup, const struct node_spec *node
 		wanted = WORKER_SLOTS_MIN;
 	if (wanted == configured)
 		return wanted;
-	streams = sql_is_true(&setup->local, has_standby);
+	streams = has_standbys(setup);
 	if (!streams && strcmp(sql_setting(&setup->local, "archive_mode"), "off") == 0)
 		return wanted;
 	if (configured >= WORKER_SLOTS_MIN)
@@ -517,6 +538,8 @@ static void plan_server_settings(struct setup *setup, const struct node_spec *no
 										find_file(setup, "paxoskv.tls")[0] == '\0');
 
 	local_check_libraries(setup, libraries);
+	if (node->is_physical && node->members == NULL)
+		check_wal_senders(setup);
 	plan_restart_setting(setup, node, "max_worker_processes", keep_format("%d", slots));
 	plan_restart_setting(setup, node, "shared_preload_libraries", with_item(libraries, "paxoskv"));
 	plan_restart_setting(setup, node, "listen_addresses", choose_listen_addresses(setup, node));

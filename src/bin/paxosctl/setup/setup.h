@@ -43,6 +43,8 @@
 #define NEW_DATABASE_COMMENT "'created by paxosctl init'"
 /* The partition in which joining servers reserve their node IDs. */
 #define RESERVATIONS "'paxosctl_joins'::text"
+/* A regular expression for the settings that name a file or directory. */
+#define FILE_SETTINGS ".*[_.](file|keyfile|dir|directory)"
 /* A query for a file in the server's CREDENTIALS_DIRECTORY.  It returns NULL if there is none. */
 #define READ_CREDENTIAL                                                                                      \
 	"SELECT coalesce(pg_read_file(d || '" PRIVATE_DIRECTORY                                                  \
