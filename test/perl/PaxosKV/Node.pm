@@ -107,6 +107,20 @@ sub poll_until
 	return $condition->();
 }
 
+# PostgreSQL's version writes the query to psql, and dies if that has already exited because the server accepts no connections yet.
+sub poll_query_until
+{
+	my ($self, $database, $query, $expected) = @_;
+	my @psql = ($self->installed_command('psql'), '-XAt', '-d', $self->connstr($database), '-c', $query);
+	my $until = time + $PostgreSQL::Test::Utils::timeout_default;
+	until ((PostgreSQL::Test::Utils::run_command(\@psql))[0] eq ($expected // 't'))
+	{
+		return 0 if time > $until;
+		sleep 0.1;
+	}
+	return 1;
+}
+
 # Starts the postmaster as a daemon, as pg_ctl does, but does not wait for it: await_start() does.
 sub launch
 {
