@@ -6,6 +6,7 @@ use warnings;
 use PaxosKV::Ctl;
 use PaxosKV::Physical;
 use PaxosKV::Wire qw(message query statement sync);
+use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
 my $cluster = PaxosKV::Physical->new(database => 'shop');
@@ -143,6 +144,18 @@ subtest 'the bound' => sub {
 	is(ready($standby), "1 unready\n", 'the node is not ready');
 	$cluster->query($standby, 'SELECT pg_wal_replay_resume()');
 	ok($cluster->wait_for('readiness', sub { ready($standby) eq "0 standby\n" }), '... until it has caught up');
+};
+
+# The stream still works, but a majority could have elected another primary.
+subtest 'a primary that the log does not confirm' => sub {
+	my $wire = session($standby, 'fresh', 'paxoskv.commit_timeout' => '1s');
+	my @workers = grep { (eval { slurp_file("/proc/$_/cmdline") } // '') =~ /consensus worker/ } map { $cluster->pids($_) } $primary, $other;
+	is(ask($wire, 'SELECT 1') . @workers, '12', 'a session is open');
+	$cluster->freeze($primary, @workers);
+	is(ask($wire, 'TABLE t'), '57P03', '... and gets no fresh read');
+	kill 'CONT', @workers;
+	$primary = $cluster->settle;
+	($standby, $other) = $cluster->standbys;
 };
 
 subtest 'a failover' => sub {
