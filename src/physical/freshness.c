@@ -34,6 +34,7 @@
 #define RETRY_MS 10
 #define CHECK_MS 1000
 #define CONFLICT_MS 100
+#define TAKEOVER_MS 500
 /* With one in each turn of the WAL keeper, these cover about a minute. */
 #define SAMPLES_MAX 256
 
@@ -50,7 +51,7 @@ static void check_own_snapshot(void)
 	static XLogRecPtr blocked_lsn = InvalidXLogRecPtr;
 	static uint64 since_ms;
 
-	if (!ActiveSnapshotSet() || !replay_awaits_reader())
+	if (!ActiveSnapshotSet() || !replay_awaits_snapshot())
 		return;
 	if (blocked_lsn != GetXLogReplayRecPtr(NULL))
 		since_ms = clock_ms();
@@ -112,26 +113,26 @@ static void note_current(uint64 as_of_ms)
 	SpinLockRelease(&board->mutex);
 }
 
-/* The waiters of this round go on, and one of the others begins the next. */
-static void end_round(int code, Datum unused)
+/* The waiters of this round go on, and one of the others begins the next, unless a later round has taken over. */
+static void end_round(int code, Datum argument)
 {
-	uint64 round;
+	uint64 round = DatumGetUInt64(argument);
 
 	SpinLockAcquire(&board->mutex);
-	round = board->n_begun;
-	board->runner = NO_PROC;
+	if (board->n_begun == round)
+		board->runner = NO_PROC;
 	SpinLockRelease(&board->mutex);
 	futex_wake(&board->ends, ROUND_BIT(round), PG_INT32_MAX);
 	futex_wake(&board->ends, ROUND_BIT(round + 1), 1);
 }
 
 /* Never inlined, because of PG_TRY(). */
-static pg_noinline bool lead_round(uint64 deadline)
+static pg_noinline bool lead_round(uint64 round, uint64 deadline)
 {
 	volatile bool has_passed = false;
 	uint64 begun_ms = boot_clock_ms();
 
-	PG_ENSURE_ERROR_CLEANUP(end_round, (Datum) 0);
+	PG_ENSURE_ERROR_CLEANUP(end_round, UInt64GetDatum(round));
 	{
 		uint64 slot;
 
@@ -139,15 +140,15 @@ static pg_noinline bool lead_round(uint64 deadline)
 		{
 			note_current(begun_ms);
 			SpinLockAcquire(&board->mutex);
-			board->n_passed = board->n_begun;
-			board->slot = slot;
+			board->n_passed = Max(board->n_passed, round);
+			board->slot = Max(board->slot, slot);
 			SpinLockRelease(&board->mutex);
 		}
 		else
 			term_sleep(RETRY_MS);
 	}
-	PG_END_ENSURE_ERROR_CLEANUP(end_round, (Datum) 0);
-	end_round(0, (Datum) 0);
+	PG_END_ENSURE_ERROR_CLEANUP(end_round, UInt64GetDatum(round));
+	end_round(0, UInt64GetDatum(round));
 	return has_passed;
 }
 
@@ -169,6 +170,7 @@ bool freshness_await(uint64 deadline, uint64 *slot)
 	do
 	{
 		uint32 seen = pg_atomic_read_u32(&board->ends);
+		uint64 now_ms = clock_ms();
 		uint64 awaited;
 		bool leads;
 
@@ -177,15 +179,17 @@ bool freshness_await(uint64 deadline, uint64 *slot)
 		if (needed == 0)
 			needed = board->n_begun + 1;
 		has_passed = board->n_passed >= needed;
-		if ((leads = !has_passed && board->runner == NO_PROC))
+		/* The backend that runs a round may have been stopped, as by a debugger. */
+		if ((leads = !has_passed && (board->runner == NO_PROC || now_ms > board->begun_ms + TAKEOVER_MS)))
 		{
+			board->begun_ms = now_ms;
 			board->runner = compat_my_procno();
 			board->n_begun++;
 		}
 		awaited = Max(needed, board->n_begun);
 		SpinLockRelease(&board->mutex);
 		if (leads)
-			has_passed = lead_round(deadline);
+			has_passed = lead_round(awaited, deadline);
 		else if (!has_passed)
 			futex_sleep(&board->ends, seen, ROUND_BIT(awaited), ROUND_POLL_MS,
 						compat_wait_event("PaxoskvPrimary"));
@@ -257,8 +261,8 @@ bool freshness_is_within_bound(void)
 	uint64 current_ms;
 	uint64 slot;
 
-	if (!RecoveryInProgress())
-		return primary_active_term() != 0;
+	if (!RecoveryInProgress() && primary_active_term() != 0)
+		return true;
 	SpinLockAcquire(&board->mutex);
 	board->is_wanted = true;
 	current_ms = board->current_ms;

@@ -12,7 +12,9 @@
 #include "commands/async.h"
 #include "miscadmin.h"
 #include "replication/walsender.h"
+#include "storage/proc.h"
 #include "tcop/pquery.h"
+#include "utils/inval.h"
 #include "tcop/tcopprot.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
@@ -31,14 +33,13 @@
 /* The replies to Parse, Close and Describe, and those that can come at any time. */
 #define PREPARING_REPLIES "13tTn"
 #define ASYNCHRONOUS_REPLIES "ANS"
-/* How long the WAL receiver sends feedback after the last read. */
+/* How long the WAL receiver sends feedback after another session has read keys. */
 #define FEEDBACK_MS (10 * 60 * 1000)
 
 /* The level of paxoskv.standby_reads for which the current transaction, or else the next one, has been checked. */
 static int confirmed = STANDBY_READS_OFF;
+static int confirmed_lag_ms;
 static bool was_canceled = false;
-/* The slot of a round that began after the current statement had arrived, or 0. */
-static uint64 statement_slot = 0;
 
 /* What the client has had done since the last ReadyForQuery. */
 static enum
@@ -76,23 +77,17 @@ static const char *explain_failure(bool is_fresh)
 			   : "Fresh reads on standbys are not possible until all nodes have been upgraded.";
 }
 
-/* Most calls write nothing, because all readers share this word. */
-static void ask_for_feedback(void)
+static bool needs_check(void)
 {
-	uint64 until_ms = clock_ms() + FEEDBACK_MS;
-
-	if (pg_atomic_read_u64(&physical_board->feedback_until_ms) + 1000 < until_ms)
-		pg_atomic_write_u64(&physical_board->feedback_until_ms, until_ms);
+	return is_reader() && (confirmed < paxoskv_standby_reads || (confirmed == STANDBY_READS_BOUNDED &&
+																 paxoskv_max_standby_lag < confirmed_lag_ms));
 }
 
-static bool await_fresh_data(void)
+/* Two sessions can overwrite each other's value, which the next statement of a reader corrects. */
+static void ask_for_feedback(uint64 until_ms)
 {
-	uint64 slot;
-
-	if (!freshness_await(request_deadline(), &slot))
-		return false;
-	statement_slot = progress == PROGRESS_NONE ? slot : 0;
-	return true;
+	if (pg_atomic_read_u64(&physical_board->feedback_until_ms) < until_ms)
+		pg_atomic_write_u64(&physical_board->feedback_until_ms, until_ms);
 }
 
 /*
@@ -104,20 +99,24 @@ static void confirm(void)
 	bool is_fresh = paxoskv_standby_reads == STANDBY_READS_FRESH;
 	bool exited_on_error = ExitOnAnyError;
 	bool is_good;
+	uint64 slot;
 
 	HOLD_CANCEL_INTERRUPTS();
 	ExitOnAnyError = true;
-	is_good = is_fresh ? await_fresh_data() : !RecoveryInProgress() || freshness_is_within_bound();
+	is_good = is_fresh ? freshness_await(request_deadline(), &slot) : freshness_is_within_bound();
+	/* A transaction that has already started would otherwise keep the functions and roles that this backend has cached. */
+	if (IsTransactionState())
+		AcceptInvalidationMessages();
 	ExitOnAnyError = exited_on_error;
 	if ((was_canceled = !is_good && QueryCancelPending))
 		QueryCancelPending = false;
 	RESUME_CANCEL_INTERRUPTS();
-	if (is_good)
-		confirmed = paxoskv_standby_reads;
-	else if (!was_canceled)
+	confirmed = is_good ? paxoskv_standby_reads : STANDBY_READS_OFF;
+	confirmed_lag_ms = paxoskv_max_standby_lag;
+	if (!is_good && !was_canceled)
 		ereport(FATAL,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-				 errmsg("terminating connection because the data of node %d may be too old", paxoskv_node_id),
+				 errmsg("the data of node %d may be too old", paxoskv_node_id),
 				 errdetail_internal("%s", explain_failure(is_fresh)), errhint("Connect to another node.")));
 }
 
@@ -149,8 +148,11 @@ static void after_ready(void)
 			ProcessNotifyInterrupt(true);
 	/* As in any idle backend, a cancel request that precedes the request means nothing. */
 	QueryCancelPending = false;
-	if ((type = peek_message()) != 'X' && type != EOF)
-		confirm();
+	if ((type = peek_message()) == 'X' || type == EOF)
+		return;
+	if (IdleSessionTimeout > 0)
+		disable_timeout(IDLE_SESSION_TIMEOUT, false);
+	confirm();
 }
 
 /* A transaction can also follow COMMIT or SET at once: in the same string, in a pipeline, or in a chain. */
@@ -158,8 +160,7 @@ static void after_command(void)
 {
 	if (sequel_time != GetCurrentStatementStartTimestamp())
 		sequel = SEQUEL_NONE;
-	if (is_reader() && confirmed < paxoskv_standby_reads && !was_canceled &&
-		!(FirstSnapshotSet && IsolationUsesXactSnapshot()) &&
+	if (needs_check() && !was_canceled && !(FirstSnapshotSet && IsolationUsesXactSnapshot()) &&
 		(IsTransactionBlock() || sequel == SEQUEL_IN_STRING ||
 		 (sequel == SEQUEL_UNKNOWN && strchr("PBDEC", peek_message()) != NULL)))
 		confirm();
@@ -174,8 +175,6 @@ static bool before_reply(char type, const char *body, size_t length)
 		progress = PROGRESS_NONE;
 	else if (progress <= PROGRESS_PREPARES && strchr(ASYNCHRONOUS_REPLIES, type) == NULL)
 		progress = strchr(PREPARING_REPLIES, type) != NULL ? PROGRESS_PREPARES : PROGRESS_RUNS;
-	if (type == REPLY_READY_FOR_QUERY || type == REPLY_COMMAND_COMPLETE || type == REPLY_PORTAL_SUSPENDED)
-		statement_slot = 0;
 	if (type == REPLY_COMMAND_COMPLETE)
 		after_command();
 	return !is_own;
@@ -201,8 +200,23 @@ void readers_follow_setting(void)
 {
 	if (!is_reader())
 		return;
-	ask_for_feedback();
+	ask_for_feedback(PG_UINT64_MAX);
 	replies_set_tracker(before_reply, after_ready, flush);
+}
+
+/* A driver tries its next host only if the login fails, so that is checked like a transaction. */
+void readers_begin_session(void)
+{
+	readers_follow_setting();
+	confirm();
+}
+
+static void report_cancel(void)
+{
+	if (!was_canceled)
+		return;
+	was_canceled = false;
+	ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("canceling statement due to user request")));
 }
 
 /* Only the simple protocol hides its portal.  In the extended one, the next message tells whether a statement follows. */
@@ -213,6 +227,8 @@ void readers_note_utility(const Utility *utility)
 
 	if (utility->context != PROCESS_UTILITY_TOPLEVEL || ActivePortal == NULL)
 		return;
+	if (!IsAbortedTransactionBlockState())
+		report_cancel();
 	rest = utility->text + Max(statement->stmt_location, 0) + statement->stmt_len;
 	sequel_time = GetCurrentStatementStartTimestamp();
 	if (ActivePortal->visible)
@@ -238,10 +254,9 @@ void readers_end_transaction(void)
 /* A login trigger runs before the client's first query. */
 void readers_check_statement(void)
 {
-	if (confirmed >= paxoskv_standby_reads || !is_reader())
+	if (!needs_check())
 		return;
-	if (was_canceled)
-		ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("canceling statement due to user request")));
+	report_cancel();
 	if (debug_query_string != NULL)
 		ereport(
 			ERROR,
@@ -254,10 +269,10 @@ void readers_check_statement(void)
 void readers_await_keys(void)
 {
 	uint64 deadline = request_deadline();
-	uint64 slot = statement_slot;
+	uint64 slot;
 
-	ask_for_feedback();
-	if ((slot != 0 || freshness_await(deadline, &slot)) && freshness_await_keys(deadline, slot))
+	ask_for_feedback(clock_ms() + FEEDBACK_MS);
+	if (freshness_await(deadline, &slot) && freshness_await_keys(deadline, slot))
 		return;
 	CHECK_FOR_INTERRUPTS();
 	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),

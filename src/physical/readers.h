@@ -10,7 +10,8 @@
 
 /* These need to be called only while the setting is not "off".  The first precedes each statement that can read a table. */
 extern void readers_check_statement(void);
-/* At the login, and after each statement, which may have changed the setting. */
+extern void readers_begin_session(void);
+/* After each statement, which may have changed the setting. */
 extern void readers_follow_setting(void);
 
 /* See client_await_keys. */

@@ -388,7 +388,7 @@ static void add_ping(char *asks_for_keepalive)
 
 /*
  * U44: without feedback, pruning on the primary makes replay wait for readers, and they in turn wait for replay.  It costs the primary some dead
- * rows, so it is the default only while there are readers.  The receiver sends feedback at once after a reload.
+ * rows, so it is the default only once there are readers.  The receiver sends feedback at once after a reload.
  */
 static void follow_readers(void)
 {

@@ -90,14 +90,14 @@ static bool may_wait_for_client(uint32 event)
 		   event != WAIT_EVENT_RECOVERY_PAUSE;
 }
 
-bool replay_awaits_reader(void)
+bool replay_awaits_snapshot(void)
 {
-	return is_conflict(wait_event());
+	return wait_event() == WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT;
 }
 
 bool replay_is_held(void)
 {
-	return replay_awaits_reader() || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
+	return is_conflict(wait_event()) || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
 }
 
 bool replay_awaits_stream(void)

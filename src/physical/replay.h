@@ -16,7 +16,7 @@ extern void replay_install(void);
 extern bool replay_clear_way(bool is_awaited);
 /* Whether replay is paused, or waiting for a reader. */
 extern bool replay_is_held(void);
-extern bool replay_awaits_reader(void);
+extern bool replay_awaits_snapshot(void);
 /* Whether replay is waiting for more WAL from the receiver. */
 extern bool replay_awaits_stream(void);
 

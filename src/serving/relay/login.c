@@ -183,14 +183,9 @@ static void stay_for_reading(void)
 {
 	/* The login's snapshot could block the replay that this waits for. */
 	InvalidateCatalogSnapshot();
-	if (!replicator->is_within_lag_bound())
-		ereport(FATAL,
-				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-				 errmsg("the data of node %d may be too old", paxoskv_node_id),
-				 errdetail("It cannot confirm that it is within paxoskv.max_standby_lag of the primary."),
-				 errhint("Connect to another node.")));
-	SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_DATABASE_USER);
 	replicator->begin_reading();
+	gate_recheck_role();
+	SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_DATABASE_USER);
 }
 
 static void route(void)

@@ -82,7 +82,7 @@ typedef struct Replicator
 	bool (*catch_up)(uint64 deadline);
 	/* U43: whether this node can serve reads within paxoskv.max_standby_lag. */
 	bool (*is_within_lag_bound)(void);
-	/* U44: paxoskv.standby_reads keeps this session here. */
+	/* U44: paxoskv.standby_reads keeps this session here.  The login fails if the node cannot serve it. */
 	void (*begin_reading)(void);
 	/* M42: makes a mark of this session durable. */
 	void (*mark)(uint64 mark);

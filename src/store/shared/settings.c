@@ -447,11 +447,11 @@ static void define_primary_mode_settings(void)
 					 &paxoskv_transaction_id, "", GUC_NOT_IN_SAMPLE, check_transaction_id);
 }
 
-/* In a configuration file, the first one would make all sessions read-only. */
+/* For a whole server or database, the first one would also make the administrators' sessions read-only, and refuse those without a primary. */
 static bool check_standby_reads(int *value, void **extra, GucSource source)
 {
 	GUC_check_errhint("Set it for a role, with ALTER ROLE.");
-	return *value == STANDBY_READS_OFF || source > PGC_S_ARGV;
+	return *value == STANDBY_READS_OFF || source > PGC_S_DATABASE;
 }
 
 static void define_standby_settings(void)

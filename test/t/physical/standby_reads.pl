@@ -52,6 +52,9 @@ subtest 'a role stays on its node' => sub {
 	is(ask(session($_, 'fresh'), 'INSERT INTO t VALUES (0)'), '25006', "it cannot write on node $_") for $primary, $standby;
 	is(ask(session($primary, 'fresh'), 'SELECT count(*) FROM t'), 0, 'it can read on the primary');
 	is($cluster->try($primary, 'ALTER SYSTEM SET paxoskv.standby_reads = fresh')->{state}, '22023', 'a server cannot set it for all roles');
+	$cluster->change('ALTER DATABASE shop SET paxoskv.standby_reads = bounded');
+	is(ask(session($primary, 'app'), 'SHOW transaction_read_only'), 'off', "... nor can a database's owner");
+	$cluster->change('ALTER DATABASE shop RESET paxoskv.standby_reads');
 };
 
 subtest 'each way of beginning a fresh transaction' => sub {
@@ -79,21 +82,36 @@ subtest 'each way of beginning a fresh transaction' => sub {
 
 	$wire = session($standby, 'bounded');
 	is(behind($wire, $insert, query("BEGIN; SET LOCAL paxoskv.standby_reads = fresh; $count; COMMIT")), 9, 'SET LOCAL');
+
+	my $function = 'CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$BEGIN RETURN %d; END$$';
+	is(behind($wire, sprintf($function, 1), query('SET paxoskv.standby_reads = fresh; SELECT f()')), 1, 'a function is called');
+	ask($wire, 'BEGIN');
+	is(behind($wire, sprintf($function, 2), query('COMMIT AND CHAIN; SELECT f(); COMMIT')), 2, '... and a chain has its new definition');
 };
 
 subtest 'waiting' => sub {
 	my $wire = session($standby, 'fresh');
+	my $stopped = session($standby, 'fresh', 'paxoskv.commit_timeout' => '1h');
 	pause_replay();
 	$cluster->query($primary, 'INSERT INTO t VALUES (1)');
-	$wire->send(query('TABLE t'));
-	await_waiter($wire);
-	$wire->cancel;
-	is(result($wire->await), '57014', 'a cancel request ends the wait');
+	for my $request ('TABLE t', 'BEGIN')
+	{
+		$wire->send(query($request));
+		await_waiter($wire);
+		$wire->cancel;
+		is(result($wire->await), '57014', "a cancel request ends the wait of $request");
+	}
+	$stopped->send(query('SELECT 1'));
+	await_waiter($stopped);
+	$cluster->freeze($standby, $stopped->pid);
 	$cluster->query($standby, 'SELECT pg_wal_replay_resume()');
+	is(ask($wire, 'SELECT 1'), 1, 'a backend that has stopped in its round holds up no other');
+	kill 'CONT', $stopped->pid;
 	is(ask($wire, q{SET paxoskv.commit_timeout = '1s'; SELECT count(*) FROM t}), 10, '... and the session goes on');
 	pause_replay();
 	$cluster->query($primary, 'INSERT INTO t VALUES (1)');
 	is(ask($wire, 'TABLE t'), '57P03', 'a node that cannot catch up in time ends the session');
+	is(session($standby, 'fresh', 'paxoskv.commit_timeout' => '100ms', 'paxoskv.max_standby_lag' => '1h')->login->{state}, '57P03', '... and refuses the next login');
 	$cluster->query($standby, 'SELECT pg_wal_replay_resume()');
 };
 
@@ -134,6 +152,8 @@ subtest 'the bound' => sub {
 	pause_replay();
 	$cluster->query($primary, 'INSERT INTO t VALUES (1)');
 	is(ask(session($standby, 'bounded', 'paxoskv.max_standby_lag' => '1h'), 'SELECT count(*) FROM t'), $rows, 'within the bound, reads can be stale');
+	is(ask(session($standby, 'bounded', 'paxoskv.max_standby_lag' => '1h'), q{BEGIN; SELECT FROM pg_sleep(0.2); SET LOCAL paxoskv.max_standby_lag = '100ms'; TABLE t}),
+		'57P03', 'a transaction can ask for a tighter bound');
 	$cluster->wait_for('a refusal', sub { session($standby, 'bounded')->login->{state} eq '57P03' });
 	is(ask($wire, 'TABLE t'), '57P03', 'beyond it, logins fail and open sessions end');
 	my ($hosts, $ports) = map { my $what = $_; join ',', map { $cluster->node($_)->$what } $standby, $other } qw(host port);
@@ -149,10 +169,12 @@ subtest 'the bound' => sub {
 # The stream still works, but a majority could have elected another primary.
 subtest 'a primary that the log does not confirm' => sub {
 	my $wire = session($standby, 'fresh', 'paxoskv.commit_timeout' => '1s');
+	my $bounded = session($primary, 'bounded', 'paxoskv.commit_timeout' => '1s');
 	my @workers = grep { (eval { slurp_file("/proc/$_/cmdline") } // '') =~ /consensus worker/ } map { $cluster->pids($_) } $primary, $other;
 	is(ask($wire, 'SELECT 1') . @workers, '12', 'a session is open');
 	$cluster->freeze($primary, @workers);
 	is(ask($wire, 'TABLE t'), '57P03', '... and gets no fresh read');
+	ok($cluster->wait_for('the lease to end', sub { ask($bounded, 'TABLE t') eq '57P03' }), 'the primary ends its own bounded sessions');
 	kill 'CONT', @workers;
 	$primary = $cluster->settle;
 	($standby, $other) = $cluster->standbys;
