@@ -91,7 +91,7 @@ typedef struct FreshnessBoard
 	slock_t mutex;
 	int runner; /* the backend that runs round n_begun, or NO_PROC */
 	uint64 n_begun;
-	uint64 begun_ms;
+	uint64 alive_ms; /* when a backend was last seen to run a round */
 	uint64 n_passed;
 	uint64 slot;           /* the read index of round n_passed */
 	pg_atomic_uint32 ends; /* the futex at which backends await the end of a round */

@@ -83,17 +83,25 @@ static uint64 current_term(void)
 /* Returns whether the round is complete.  A failed one is repeated, because an answer from an earlier term proves nothing. */
 static bool await_answers(uint64 ping, uint64 slot, uint64 deadline)
 {
+	Pong pong = {0};
+
 	for (;; term_sleep(STEP_POLL_MS))
 	{
+		uint64 now_ms = clock_ms();
 		bool has_folded = pg_atomic_read_u64(&physical_board->folded_slot) >= slot;
-		Pong pong = ping != 0 ? receiver_last_pong() : (Pong){.term = primary_active_term()};
 
+		/* Only the first answer counts, because replay may never catch up with the latest one. */
+		if (ping == 0 || pong.ping < ping)
+			pong = ping != 0 ? receiver_last_pong() : (Pong){.term = primary_active_term()};
 		if (has_folded && pong.ping >= ping && pong.term != current_term())
 			return false;
 		if (has_folded && pong.ping >= ping && (ping == 0 || GetXLogReplayRecPtr(NULL) >= pong.lsn))
 			return true;
 		if (!may_wait(deadline) || (ping != 0 && !RecoveryInProgress()))
 			return false;
+		SpinLockAcquire(&board->mutex);
+		board->alive_ms = now_ms;
+		SpinLockRelease(&board->mutex);
 	}
 }
 
@@ -180,9 +188,9 @@ bool freshness_await(uint64 deadline, uint64 *slot)
 			needed = board->n_begun + 1;
 		has_passed = board->n_passed >= needed;
 		/* The backend that runs a round may have been stopped, as by a debugger. */
-		if ((leads = !has_passed && (board->runner == NO_PROC || now_ms > board->begun_ms + TAKEOVER_MS)))
+		if ((leads = !has_passed && (board->runner == NO_PROC || now_ms > board->alive_ms + TAKEOVER_MS)))
 		{
-			board->begun_ms = now_ms;
+			board->alive_ms = now_ms;
 			board->runner = compat_my_procno();
 			board->n_begun++;
 		}
@@ -239,8 +247,13 @@ void freshness_measure(void)
 	static uint64 n_replayed = 0;
 	static uint64 ping = 0;
 	Pong pong = receiver_last_pong();
+	uint64 now_ms = boot_clock_ms();
 
-	if (!*(volatile bool *) &board->is_wanted || pong.ping < ping || physical_is_being_upgraded())
+	/* A primary that loses its majority goes on serving within the bound. */
+	if (primary_active_term() != 0)
+		note_current(now_ms);
+	if (!RecoveryInProgress() || !*(volatile bool *) &board->is_wanted || pong.ping < ping ||
+		physical_is_being_upgraded())
 		return;
 	if (ping != 0 && pong.term == current_term())
 		samples[n_taken++ % SAMPLES_MAX].lsn = pong.lsn;
@@ -250,8 +263,7 @@ void freshness_measure(void)
 	/* The newest sample gives way, so that none is lost that replay is about to reach. */
 	n_taken -= n_taken - n_replayed == SAMPLES_MAX;
 	/* A primary that has been cut off from the others still answers, but its renewals no longer arrive. */
-	samples[n_taken % SAMPLES_MAX].ms =
-		Min(boot_clock_ms(), pg_atomic_read_u64(&primary_board->primary_seen_ms));
+	samples[n_taken % SAMPLES_MAX].ms = Min(now_ms, pg_atomic_read_u64(&primary_board->primary_seen_ms));
 	ping = receiver_ping();
 }
 

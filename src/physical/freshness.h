@@ -18,7 +18,7 @@ extern bool freshness_is_possible(void);
 /* Whether this node has all commits that are older than paxoskv.max_standby_lag.  This can wait for a second. */
 extern bool freshness_is_within_bound(void);
 
-/* The WAL keeper of a standby calls this in each turn. */
+/* The WAL keeper calls this in each turn. */
 extern void freshness_measure(void);
 
 #endif /* PAXOSKV_PHYSICAL_FRESHNESS_H */

@@ -578,19 +578,18 @@ static void stage_storage_fault(const struct control *control)
 	(void) FreeFile(file);
 }
 
-/* A node that needs a clone cannot apply the shared settings, because it gets those through its tables. */
+/* A node that needs a clone cannot apply the shared settings, because it gets those through its tables.  A value of its own stays. */
 static void take_shared_setting(const struct control *control, const char *name)
 {
 	const struct config_generic *own = setting_find(name);
-	const char *file = own->source == PGC_S_FILE ? own->sourcefile : "";
-	/* If the setting is no longer shared, this node's copy of the shared value is obsolete. */
+	bool is_shared = own->source == PGC_S_FILE && pg_str_endswith(own->sourcefile, "/" SHARED_SETTINGS_FILE);
 	const char *sql = psprintf(
 		"SELECT coalesce(f.setting, boot_val) FROM pg_settings AS s LEFT JOIN pg_file_settings AS f"
-		" ON f.name = s.name AND f.sourcefile LIKE '%%/" SHARED_SETTINGS_FILE "' WHERE s.name = '%s' AND %s",
-		name, pg_str_endswith(file, "/" SHARED_SETTINGS_FILE) ? "true" : "f.name IS NOT NULL");
+		" ON f.name = s.name AND f.sourcefile LIKE '%%/" SHARED_SETTINGS_FILE "' WHERE s.name = '%s'",
+		name);
 	List *values;
 
-	if (!pg_str_endswith(file, PG_AUTOCONF_FILENAME) && tunnel_query(control, sql, &values) && values != NIL)
+	if ((is_shared || own->source == PGC_S_DEFAULT) && tunnel_query(control, sql, &values) && values != NIL)
 		SetConfigOption(name, linitial(values), PGC_SIGHUP, PGC_S_FILE);
 }
 

@@ -189,8 +189,7 @@ static long take_turn(void *state, bool has_new_settings)
 	disk_watch();
 	if (!RecoveryInProgress())
 		runaways_watch();
-	else
-		freshness_measure();
+	freshness_measure();
 	pg_atomic_write_u32(&physical_board->is_stopping, server_is_stopping());
 	if (!RecoveryInProgress() || HotStandbyActive())
 		postmaster_note_running();

@@ -262,7 +262,9 @@ static const char *find_objection(uint64 proposal, bool is_restart)
 		if (has_checked && member->report.refusal[0] != '\0')
 			return psprintf("On node %u, %s", member->node_id, member->report.refusal);
 		if (!has_checked && (member->node_id == (uint32) paxoskv_node_id || (is_restart && member->answers)))
-			return psprintf("Node %u has not checked it in time; see paxos_health()", member->node_id);
+			return psprintf(member->is_checking ? "Node %u has not checked it in time; see paxos_health()"
+												: "Node %u cannot check it until it streams from the primary",
+							member->node_id);
 	}
 	return NULL;
 }

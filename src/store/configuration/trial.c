@@ -256,19 +256,18 @@ static void check_libraries(const List *settings, const char *name, const char *
 				  directory[0] != '\0');
 }
 
-/* The trial opens no socket and reads no rules, because the running server has those.  A relative hba_file is fixed by the first start. */
-static void check_same_access(const List *settings)
+/* The trial opens no socket, because the running server has those.  A setting changes too if its line has been removed. */
+static void check_same_sockets(const List *settings)
 {
-	static const char *const names[] = {
-		"port",           "listen_addresses", "unix_socket_directories", "unix_socket_group",
-		"paxoskv.listen", "hba_file"};
+	static const char *const names[] = {"port", "listen_addresses", "unix_socket_directories",
+										"unix_socket_group", "paxoskv.listen"};
 
 	for (size_t i = 0; i < lengthof(names); i++)
 	{
-		const char *running = GetConfigOption(names[i], false, false);
-		const char *next = value_of(settings, names[i], running);
+		const char *next = value_of(settings, names[i], NULL);
 
-		if (strcmp(next, running) != 0 && (strcmp(names[i], "hba_file") != 0 || is_absolute_path(next)))
+		if (next != NULL ? strcmp(next, GetConfigOption(names[i], false, false)) != 0
+						 : setting_find(names[i])->source == PGC_S_FILE)
 			ereport(ERROR,
 					(errmsg("the new value of %s cannot be tested, so first restart that server by hand",
 							names[i])));
@@ -280,7 +279,7 @@ void trial_check_settings(const List *shared, bool is_restart)
 	const List *settings = list_settings(shared);
 
 	if (is_restart)
-		check_same_access(settings);
+		check_same_sockets(settings);
 	PG_TRY();
 	{
 		make_directory(settings);

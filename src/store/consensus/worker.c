@@ -16,6 +16,7 @@
 #include "pg_compat.h"
 #include "store/consensus/consensus.h"
 #include "store/shared/clock.h"
+#include "store/shared/restart.h"
 #include "store/shared/workers.h"
 
 /* ---------------------------------------------------------------- small things */
@@ -104,6 +105,7 @@ static ConsensusWorker *start(void)
 
 	pqsignal(SIGINT, SIG_IGN); /* it runs no statement that a cancel could be meant for */
 	worker_start(NULL);
+	restart_hide_paths();
 	/* In physical mode it also runs during recovery, when the catalogs may not be readable. */
 	if (controller == NULL)
 		BackgroundWorkerInitializeConnection(NULL, NULL, 0);

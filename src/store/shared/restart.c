@@ -10,6 +10,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "common/string.h"
 #include "miscadmin.h"
 #include "nodes/pg_list.h"
 #include "storage/fd.h"
@@ -47,27 +48,10 @@ char **restart_make_arguments(const List *words)
 	return array;
 }
 
-/* Adds an option for the file, unless the next start finds it without one.  The option would also outlast "pg_ctl restart". */
-static List *pin_file(List *words, const char *name, const char *path, const char *default_name)
-{
-	const char *configured = psprintf("%s/%s", DataDir, default_name);
-	ConfigVariable *first = NULL;
-	ConfigVariable *last = NULL;
-
-	(void) ParseConfigFile(ConfigFileName, false, NULL, 0, 0, DEBUG3, &first, &last);
-	(void) ParseConfigFile(PG_AUTOCONF_FILENAME, false, NULL, 0, 0, DEBUG3, &first, &last);
-	for (const ConfigVariable *line = first; line != NULL; line = line->next)
-		if (line->name != NULL && pg_strcasecmp(line->name, name) == 0)
-			configured = line->value;
-	return strcmp(configured, path) == 0 ? words : lappend(words, psprintf("--%s=%s", name, path));
-}
-
 /* The paths on the original command line may be relative to a directory that the server has left. */
 void restart_save_command_line(void)
 {
 	FILE *file = AllocateFile(COMMAND_LINE_FILE, "r");
-	char *config_option = psprintf("--config-file=%s", ConfigFileName);
-	bool has_paths = false;
 	List *words = NIL;
 	char *word = NULL;
 	size_t size = 0;
@@ -76,21 +60,37 @@ void restart_save_command_line(void)
 		ereport(FATAL,
 				(errcode_for_file_access(), errmsg("could not open file \"%s\": %m", COMMAND_LINE_FILE)));
 	while (getdelim(&word, &size, '\0', file) >= 0)
-	{
-		has_paths |= strcmp(word, config_option) == 0 && strcmp(llast(words), DataDir) == 0;
 		words = lappend(words, pstrdup(words == NIL ? my_exec_path : word));
-	}
 	free(word);
 	(void) FreeFile(file);
-	if (!has_paths)
-	{
-		words = list_concat(words, list_make3("-D", DataDir, config_option));
-		words = pin_file(words, "hba_file", HbaFileName, "pg_hba.conf");
-		words = pin_file(words, "ident_file", IdentFileName, "pg_ident.conf");
-	}
+	if (getenv(RESTARTED) == NULL)
+		words = list_concat(lappend(words, "-D"),
+							list_make5(DataDir, psprintf("--config-file=%s", ConfigFileName),
+									   psprintf("--data-directory=%s", DataDir),
+									   psprintf("--hba-file=%s", HbaFileName),
+									   psprintf("--ident-file=%s", IdentFileName)));
 	arguments = restart_make_arguments(words);
 	first_output[0] = dup(STDOUT_FILENO);
 	first_output[1] = dup(STDERR_FILENO);
+}
+
+/* "pg_ctl restart" repeats the options in this file, so a later change of hba_file would never take effect. */
+void restart_hide_paths(void)
+{
+	FILE *file = getenv(RESTARTED) != NULL ? AllocateFile("postmaster.opts", "r+") : NULL;
+	const char *line = file != NULL ? pg_get_line(file, NULL) : NULL;
+	const char *paths =
+		line != NULL
+			? strstr(line, psprintf(" \"-D\" \"%s\" \"--config-file=%s\" \"--data-directory=", DataDir,
+									ConfigFileName))
+			: NULL;
+
+	if (paths != NULL &&
+		(pwrite(fileno(file), "\n", 1, paths - line) != 1 || ftruncate(fileno(file), paths - line + 1) != 0))
+		ereport(LOG,
+				(errcode_for_file_access(), errmsg("could not write file \"%s\": %m", "postmaster.opts")));
+	if (file != NULL)
+		(void) FreeFile(file);
 }
 
 bool restart_pause(long ms)

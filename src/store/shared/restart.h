@@ -32,6 +32,9 @@ extern void restart_execute(const char *note);
 
 /* ---- In a worker */
 
+/* Removes the options that a restart has added from postmaster.opts. */
+extern void restart_hide_paths(void);
+
 /*
  * SIGINT requests a fast shutdown first, which becomes an immediate one after limit_s unless that is 0.  SIGQUIT requests an immediate
  * one.  If the server is being stopped anyway, it stays down.

@@ -145,6 +145,10 @@ subtest 'restarts' => sub {
 	$cluster->query(3, q{ALTER SYSTEM SET unix_socket_directories = '/missing'});
 	like(ctl('restart'), qr/^2 (?!.*restarting).*On node 3, the new value of unix_socket_directories cannot be tested/s, '... and so does a new socket');
 	$cluster->query(3, 'ALTER SYSTEM RESET unix_socket_directories');
+	my $configuration = slurp_file(file(3, 'postgresql.conf'));
+	$cluster->node(3)->adjust_conf('postgresql.conf', 'port', undef);
+	like(ctl('restart'), qr/^2 .*On node 3, the new value of port/s, '... or a line for one that has been removed');
+	PaxosKV::Cluster::write_lines(file(3, 'postgresql.conf'), split /\n/, $configuration);
 	$cluster->expect_refusals;
 	like(ctl('restart'), qr/^0 All nodes run.*(restarting node \d\n.*){2}restarting node $leader\n$/s, 'the leader restarts last');
 	is(everywhere('SHOW shared_buffers'), '3MB 3MB 3MB', '... and all have the setting');

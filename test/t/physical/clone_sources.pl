@@ -146,9 +146,11 @@ subtest "another server's backup" => sub {
 };
 
 subtest 'a shared setting that the node has not applied' => sub {
+	my $primary = $cluster->primary;
 	$cluster->query(($cluster->standbys)[0], 'SELECT pg_wal_replay_pause()');
-	$cluster->query($cluster->primary, q{SET paxoskv.commit_timeout = '1s'; SELECT paxoskv.configure('{paxoskv.clone_stanza=}', '{}', 0)}, database => 'postgres');
-	is(rebuild(), 'primary', 'counts for its clone');
+	$cluster->query($primary, q{SET paxoskv.commit_timeout = '1s'; SELECT paxoskv.configure('{paxoskv.clone_max_rate=1GB}', '{}', 0)}, database => 'postgres');
+	rebuild();
+	ok($cluster->node($primary)->log_contains(qr/MAX_RATE 1048576/), 'counts for its clone');
 };
 
 done_testing();

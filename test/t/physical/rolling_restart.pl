@@ -54,6 +54,13 @@ $cluster->wait_for('the reload', sub { $cluster->query($primary, 'SELECT count(p
 like(ctl(\@all, 'restart'), qr/^0 (?!.*restarting node).*moving the primary/s, 'a local change restarts only its node');
 is($_->ask(query('INSERT INTO t VALUES (1) RETURNING current_setting($$work_mem$$)'))->{values}[0], '3MB', '... and sessions on the others go on') for @sessions;
 
+$cluster->settle;
+my $terms = 'SELECT max(timeline_id) FROM pg_control_checkpoint()';
+my $before = $cluster->query($cluster->primary, "CHECKPOINT; $terms");
+my @runs = map { PaxosKV::Ctl->new($cluster, @all)->start(qw(-d postgres restart --all)) } 1, 2;
+is(join('', map { (PaxosKV::Ctl::finish($_))[0] } @runs), '00', 'two runs at once take turns');
+is($cluster->query($cluster->settle, "CHECKPOINT; $terms") - $before, 2, '... and each moves the primary once');
+
 $primary = $cluster->settle;
 my ($alone) = $cluster->standbys;
 my $shared_rules = q{SELECT count(*) FROM pg_hba_file_rules WHERE address = '192.0.2.0'};

@@ -128,6 +128,22 @@ sub prune_key
 	return $cluster->query($primary, 'INSERT INTO t VALUES (1)');
 }
 
+# A transaction's lock keeps replay at a record that was written after the reader had asked.
+subtest 'replay that stops beyond what a read needs' => sub {
+	my ($holder, $wire) = (session($standby, 'fresh'), session($standby, 'fresh'));
+	my $rows = ask($holder, 'BEGIN; TABLE young; SELECT count(*) FROM t') =~ s/.* //r;
+	pause_replay();
+	$cluster->query($primary, 'INSERT INTO t VALUES (1)');
+	$wire->send(query('SELECT count(*) FROM t'));
+	await_waiter($wire);
+	$cluster->query($primary, 'TRUNCATE young');
+	# This login fails, but has the primary tell its new position.
+	session($standby, 'bounded', 'paxoskv.max_standby_lag' => '100ms')->login;
+	$cluster->query($standby, 'SELECT pg_wal_replay_resume()');
+	is(result($wire->await), $rows + 1, 'does not hold it up');
+	ask($holder, 'COMMIT');
+};
+
 subtest 'keys' => sub {
 	my $wire = session($standby, 'bounded', database => 'postgres', 'paxoskv.max_standby_lag' => '1h');
 	is(behind($wire, q{SELECT paxos_put('a', '1')}, query(q{SELECT paxos_get('a')})), 1, 'paxos_get() waits');

@@ -7,12 +7,17 @@
 #include <string.h>
 
 #include "command.h"
+#include "request.h"
 #include "say.h"
 #include "shared.h"
 
 /* A node may have a long shutdown checkpoint, or much WAL to replay. */
 #define RETURN_MS 600000
 #define OTHERS_MS 30000
+#define RENEW_MS 5000
+
+static int64_t renew_at;
+static bool has_moved_primary;
 
 /* A node is ready if it would count in an election and in a commit.  The primary or leader comes last. */
 static const char nodes[] =
@@ -26,6 +31,28 @@ static const char nodes[] =
 	"(node_id),"
 	" @paxos_status() AS s WHERE n.state <> 'leaving') ";
 
+/* In a cluster that was set up by hand, the new primary may be out of reach after the switchover.  Stopping halfway would be worse than having no lock. */
+static bool try_lock(struct setup *setup, bool may_fail)
+{
+	struct connection *primary = shared_try_writable(setup);
+	bool is_held = primary != NULL ? shared_lock(primary, true, may_fail) : has_moved_primary;
+
+	connection_pin(&setup->local, -1);
+	if (is_held)
+		renew_at = now_ms() + RENEW_MS;
+	return is_held;
+}
+
+static void unlock(struct setup *setup)
+{
+	struct connection *primary = shared_try_writable(setup);
+
+	if (primary != NULL)
+		(void) shared_lock(primary, false, true);
+	connection_pin(&setup->local, -1);
+	renew_at = INT64_MAX;
+}
+
 /* The node that answers may be restarting itself, so this keeps trying.  Returns the first row's value once there is one. */
 static const PGresult *await_row(struct setup *setup, const char *text, const char *first, const char *second,
 								 int64_t until)
@@ -36,6 +63,8 @@ static const PGresult *await_row(struct setup *setup, const char *text, const ch
 
 		if (PQntuples(row) > 0)
 			return row;
+		if (row != NULL && now_ms() >= renew_at)
+			(void) try_lock(setup, true);
 		if (now_ms() >= until)
 			return NULL;
 	}
@@ -51,18 +80,8 @@ static const char *ask_nodes(struct setup *setup, const char *text, const char *
 	return first_value(row);
 }
 
-/* In a cluster that was set up by hand, the new primary may be out of reach after the switchover.  Stopping halfway would be worse than having no lock. */
-static bool try_lock(struct setup *setup, bool is_wanted)
-{
-	struct connection *primary = shared_try_writable(setup);
-	bool is_held = primary == NULL || shared_lock(primary, is_wanted, true);
-
-	connection_pin(&setup->local, -1);
-	return is_held;
-}
-
 /*
- * CF7: waits until the node may stop.  That is decided under the lock, or another run could stop a second node on the same grounds.  With one or
+ * CF7: waits until the node may stop.  The lock may have expired while no node answered, and another run must not stop a second node on the same grounds.  With one or
  * two voters, any restart interrupts the service.
  */
 static void await_turn(struct setup *setup, const char *id)
@@ -167,6 +186,7 @@ static void switch_over(struct setup *setup, const char *primary, const char *st
 		if (await_row(setup, "SELECT FROM nodes WHERE is_last AND node_id <> $1::int", primary, NULL,
 					  now_ms() + 2000) != NULL)
 		{
+			has_moved_primary = true;
 			await_return(setup, primary, started_at);
 			return;
 		}
@@ -186,18 +206,43 @@ static void make_checkpoint(struct setup *setup)
 		(void) sql_try(primary, "CHECKPOINT");
 }
 
+/* The plan and the check of the files are made under the lock, because another run moves the primary. */
+static bool begin(struct setup *setup)
+{
+	const struct statement check = {.query.text = "SELECT paxoskv.check_restart()", .no_limit = true};
+	int64_t begun = now_ms();
+	enum exit_status status;
+
+	renew_at = INT64_MAX;
+	has_moved_primary = false;
+	(void) ask_nodes(setup, "SELECT node_id FROM nodes WHERE is_last AND is_ready", NULL);
+	(void) shared_connect_for_change(setup);
+	/* Another run also causes errors, but not for long. */
+	for (bool is_first = true; !try_lock(setup, now_ms() < begun + OTHERS_MS);
+		 is_first = false, setup_pause())
+		shared_note_wait(begun + RETURN_MS, is_first);
+	PQclear(ask(shared_connect_for_change(setup), &check, timeout_of(setup->arguments), &status));
+	connection_pin(&setup->local, -1);
+	if (status != EXIT_DONE)
+		unlock(setup);
+	return status == EXIT_DONE;
+}
+
 static enum exit_status restart(struct setup *setup)
 {
 	bool is_physical = sql_is_physical(shared_connect(setup));
 	const char *is_due = setup->arguments->option[OPTION_ALL] != NULL ? "true" : "is_pending";
-	const char *last = ask_nodes(setup, "SELECT node_id FROM nodes WHERE is_last", NULL);
-	const char *started_at = start_time(setup, last);
-	bool is_last_due =
-		ask_nodes(setup, keep_format("SELECT %s FROM nodes WHERE node_id = $1::int", is_due), last)[0] == 't';
+	const char *last;
+	const char *started_at;
 	const char *left;
+	bool is_last_due;
 
-	(void) sql_rows(shared_connect_for_change(setup), "SELECT paxoskv.check_restart()");
-	connection_pin(&setup->local, -1);
+	if (!begin(setup))
+		return EXIT_NOT_DONE;
+	last = ask_nodes(setup, "SELECT node_id FROM nodes WHERE is_last", NULL);
+	started_at = start_time(setup, last);
+	is_last_due =
+		ask_nodes(setup, keep_format("SELECT %s FROM nodes WHERE node_id = $1::int", is_due), last)[0] == 't';
 	/* While the primary has higher values, a restart would change nothing on a standby that only has to lower them. */
 	restart_each(setup, is_last_due ? keep_format("%s AND NOT only_lowers", is_due) : is_due);
 	/* Another run of this command may have been quicker. */
@@ -214,7 +259,7 @@ static enum exit_status restart(struct setup *setup)
 		restart_node(setup, last, started_at, is_physical);
 		restart_each(setup, "is_pending");
 	}
-	(void) try_lock(setup, false);
+	unlock(setup);
 	left = ask_nodes(setup,
 					 "SELECT string_agg(node_id::text, ', ') FROM nodes WHERE is_pending OR started_at IS "
 					 "NULL OR problem IS NOT NULL",
