@@ -137,11 +137,11 @@ subtest 'replay that stops beyond what a read needs' => sub {
 	$wire->send(query('SELECT count(*) FROM t'));
 	await_waiter($wire);
 	$cluster->query($primary, 'TRUNCATE young');
-	# This login fails, but has the primary tell its new position.
-	session($standby, 'bounded', 'paxoskv.max_standby_lag' => '100ms')->login;
+	# Meanwhile, the WAL keeper's pings get the primary's new position.
+	$cluster->query($primary, 'SELECT pg_sleep(0.6)');
 	$cluster->query($standby, 'SELECT pg_wal_replay_resume()');
 	is(result($wire->await), $rows + 1, 'does not hold it up');
-	ask($holder, 'COMMIT');
+	is(ask($holder, 'SELECT 1; COMMIT'), 1, '... until the transaction is canceled');
 };
 
 subtest 'keys' => sub {
