@@ -46,7 +46,7 @@ LANGUAGE C VOLATILE PARALLEL UNSAFE;
 CREATE FUNCTION paxoskv.lock_configuration(holder text, ttl_ms integer)
 RETURNS boolean
 AS 'MODULE_PATHNAME', 'paxoskv_lock_configuration'
-LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 CREATE FUNCTION paxoskv.restart_node(node_id integer, started_at timestamptz, lowers boolean)
 RETURNS void

@@ -366,16 +366,22 @@ Datum paxoskv_check_restart(PG_FUNCTION_ARGS)
 /* CF7: the lock is not in a partition of users, who could otherwise prevent all changes.  A TTL of 0 releases it. */
 Datum paxoskv_lock_configuration(PG_FUNCTION_ARGS)
 {
-	const char *holder = TextDatumGetCString(PG_GETARG_DATUM(0));
-	uint32 length = (uint32) strlen(holder);
-	int32 ttl_ms = PG_GETARG_INT32(1);
-	struct operation change =
-		policy_operation(ttl_ms > 0 ? OPERATION_PUT : OPERATION_DELETE, LOCK_KEY, ttl_ms > 0 ? holder : NULL);
+	struct operation change;
+	const char *holder;
+	uint32 length;
+	int32 ttl_ms;
 
 	require_superuser("change the shared configuration");
 	client_check_may_write("paxoskv.lock_configuration()");
+	sql_require_argument(fcinfo, 0, "holder");
+	sql_require_argument(fcinfo, 1, "ttl_ms");
 	require_cluster_version(7, FEATURE);
-	change.ttl_ms = (uint64) Max(ttl_ms, 0);
+	holder = TextDatumGetCString(PG_GETARG_DATUM(0));
+	length = (uint32) strlen(holder);
+	ttl_ms = Max(PG_GETARG_INT32(1), 0);
+	change = ttl_ms > 0 ? policy_operation(OPERATION_PUT, LOCK_KEY, holder)
+						: policy_operation(OPERATION_DELETE, LOCK_KEY, NULL);
+	change.ttl_ms = (uint64) ttl_ms;
 	change.precondition = PRECONDITION_ABSENT;
 	if (ttl_ms > 0 && command_submit(&change, 1, NULL, 0).succeeded)
 		PG_RETURN_BOOL(true);
