@@ -15,7 +15,6 @@
 #include "common/controldata_utils.h"
 #include "common/relpath.h"
 #include "common/string.h"
-#include "common/string.h"
 #include "miscadmin.h"
 #include "utils/guc_tables.h"
 #include "storage/fd.h"

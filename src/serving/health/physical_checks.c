@@ -17,9 +17,10 @@ static const struct
 	[MEMBER_WAITING] =
 		{"does not stream from the primary",
 		 "If this persists, see its server log, and check that it can log in at the primary's SQL port."},
-	[MEMBER_CLONING] = {"is cloning the primary",
-						"Wait for it; paxoskv.stat_physical on the primary shows the progress. If not, the "
-						"node may be restoring a backup; see its server log."},
+	[MEMBER_CLONING] =
+		{"is cloning the primary",
+		 "Wait for it; paxoskv.stat_physical on the primary shows the progress. If it shows none, the "
+		 "node may be restoring a backup; see its server log."},
 	[MEMBER_REWINDING] = {"has WAL that the primary lacks, and has to be rewound",
 						  "It does that automatically. If this persists, see its server log."},
 	[MEMBER_FOREIGN_DATA] = {"has data that is not the cluster's",

@@ -82,10 +82,11 @@ struct connection *shared_connect_for_change(struct setup *setup)
 bool shared_lock(struct connection *writable, bool is_wanted, bool may_fail)
 {
 	static const char text[] = "SELECT paxoskv.lock_configuration($1, $2::int)";
-	static const char *holder = NULL;
+	static char holder[33];
 
-	if (holder == NULL)
-		holder = random_hex(16);
+	/* The name is copied, because the end of each command frees its strings. */
+	if (holder[0] == '\0')
+		(void) snprintf(holder, sizeof(holder), "%s", random_hex(16));
 	return first_value(sql_run(writable, may_fail,
 							   (const char *const[]){text, holder, is_wanted ? LOCK_MS : "0", NULL}))[0] ==
 		   't';
