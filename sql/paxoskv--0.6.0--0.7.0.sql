@@ -4,6 +4,35 @@
 
 \echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
 
+CREATE FUNCTION @extschema@.paxos_watch_stream(
+	after_revision bigint DEFAULT NULL, prefixes text[] DEFAULT '{""}', max_wait interval DEFAULT '30 s',
+	partition text DEFAULT 'default', consistency text DEFAULT NULL,
+	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_watch_stream'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) IS
+	'sends each change to keys after a revision to the client as it happens; pass the last "seen" to resume';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) FROM PUBLIC;
+
+-- paxosctl prefers the new function, so it goes to every role that may call the old one.
+DO $$
+DECLARE
+	role_name pg_catalog.text;
+BEGIN
+	FOR role_name IN
+		SELECT CASE WHEN a.grantee OPERATOR(pg_catalog.=) 0 THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::pg_catalog.text END
+		FROM pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS a
+		WHERE p.oid OPERATOR(pg_catalog.=) '@extschema@.paxos_watch(bigint, text, interval, text, text)'::pg_catalog.regprocedure
+	LOOP
+		EXECUTE pg_catalog.format('GRANT EXECUTE ON FUNCTION %s TO %s',
+			'@extschema@.paxos_watch_stream(bigint, text[], interval, text, text)'::pg_catalog.regprocedure, role_name);
+	END LOOP;
+END
+$$;
+
 CREATE FUNCTION paxoskv.read_stat_failover()
 RETURNS TABLE (expected_ms bigint, replay_ms bigint, awaited_id integer)
 AS 'MODULE_PATHNAME', 'paxoskv_read_stat_failover'

@@ -1352,6 +1352,19 @@ COMMENT ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) 
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) FROM PUBLIC;
 
+CREATE FUNCTION @extschema@.paxos_watch_stream(
+	after_revision bigint DEFAULT NULL, prefixes text[] DEFAULT '{""}', max_wait interval DEFAULT '30 s',
+	partition text DEFAULT 'default', consistency text DEFAULT NULL,
+	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_watch_stream'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) IS
+	'sends each change to keys after a revision to the client as it happens; pass the last "seen" to resume';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) FROM PUBLIC;
+
 -- ---------------------------------------------------------------- leases and locks
 
 CREATE FUNCTION @extschema@.paxos_lease(ttl interval DEFAULT NULL, request_id text DEFAULT NULL)
@@ -2369,7 +2382,7 @@ BEGIN
 	FOR wanted IN SELECT * FROM (VALUES
 		('paxoskv_reader', 'paxoskv: reads and watches keys', '{}'::pg_catalog.name[],
 			'{paxos_get, paxos_get_bytea, paxos_get_row, paxos_get_many, paxos_range, paxos_prefix, paxos_sync, paxos_wait,
-				paxos_watch, paxos_ttl, paxos_history, paxos_as_of}'::pg_catalog.name[]),
+				paxos_watch, paxos_watch_stream, paxos_ttl, paxos_history, paxos_as_of}'::pg_catalog.name[]),
 		('paxoskv_writer', 'paxoskv: reads and writes keys, and uses leases', '{paxoskv_reader}',
 			'{paxos_put, paxos_put_bytea, paxos_batch, paxos_batch_json, paxos_insert, paxos_update, paxos_cas, paxos_cas_revision,
 				paxos_txn, paxos_delete, paxos_delete_prefix, paxos_delete_range, paxos_outcome, paxos_execute, paxos_lease,

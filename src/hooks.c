@@ -245,7 +245,7 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	uint64 applied = client_commands_applied();
 	MemoryContext context = CurrentMemoryContext;
 	QueryRun *outer_run = query_run;
-	QueryRun run = {.memory = query->estate->es_query_cxt};
+	QueryRun run = {.query = query, .max_rows = count, .memory = query->estate->es_query_cxt};
 	ExecutorCall call = {engine_hooks, query, .direction = direction,
 						 .count = count COMPAT_EXECUTE_ONCE_ARGUMENT(execute_once)};
 

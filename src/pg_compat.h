@@ -390,8 +390,11 @@ static inline void compat_reindex_table(Oid table)
 #if PG_VERSION_NUM >= 160000
 #define compat_database_aclcheck(database, role, mode)                                                       \
 	object_aclcheck(DatabaseRelationId, database, role, mode)
+#define compat_function_aclcheck(function, role, mode)                                                       \
+	object_aclcheck(ProcedureRelationId, function, role, mode)
 #else
 #define compat_database_aclcheck(database, role, mode) pg_database_aclcheck(database, role, mode)
+#define compat_function_aclcheck(function, role, mode) pg_proc_aclcheck(function, role, mode)
 #endif
 
 #if PG_VERSION_NUM >= 160000

@@ -280,13 +280,11 @@ void watchers_ask(struct world *w, const struct node *n, const struct request *r
 	struct watchers *all = w->watchers;
 	struct watcher *watcher = &all->watchers[read->client];
 	struct call call = {.w = w, .n = n, .watcher = watcher};
+	WatchBytes prefix = {watcher->prefix, (uint32) strlen(watcher->prefix)};
 	WatchAnswer answer = {.host = &host,
 						  .context = &call,
 						  .cursor = &all->cursors[n->id],
-						  .partition = partitions[watcher->partition],
-						  .partition_length = 2,
-						  .prefix = watcher->prefix,
-						  .prefix_length = (uint32) strlen(watcher->prefix),
+						  .keys = {{partitions[watcher->partition], 2}, &prefix, 1},
 						  .max_bytes = UINT64_MAX,
 						  .max_rows = rng_chance(&all->rng, 200) ? 2 : UINT64_MAX};
 	uint64_t applied = n->database.table.applied;

@@ -115,6 +115,16 @@ static bool leave_if_too_old(struct connection *connection, const char *text)
 	return true;
 }
 
+static const char *text_for_server(const struct connection *connection, const struct statement *statement)
+{
+	char *missing =
+		statement->older_text != NULL ? connection_missing_function(connection, statement->query.text) : NULL;
+	const char *text = missing != NULL ? statement->older_text : statement->query.text;
+
+	free(missing);
+	return text;
+}
+
 /* ---------------------------------------------------------------- one attempt */
 
 /* Counts the rows that the user has seen: they can't be taken back, so a broken answer is not begun anew. */
@@ -155,8 +165,9 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 	struct connection *connection = attempts->connection;
 	struct query query = attempts->statement->query;
 	struct seen seen = {&attempts->statement->query, 0};
-	char *text =
-		attempts->statement->is_verbatim ? copy_text(query.text) : connection_qualify(connection, query.text);
+	char *text = attempts->statement->is_verbatim
+					 ? copy_text(query.text)
+					 : connection_qualify(connection, text_for_server(connection, attempts->statement));
 	PGresult *result = NULL;
 	enum verdict verdict;
 	enum wake wake;
@@ -167,11 +178,19 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 		query.on_row = on_row;
 		query.context = &seen;
 	}
+	if (attempts->statement->repeats)
+		query.row_ms = until - now_ms() + LEAST_ATTEMPT_MS;
 	wake = query_send(connection->server, &query, until);
 	if (wake == WAKE_READY)
 		wake = query_receive(connection->server, &query, until, &result);
 	*interrupted = wake == WAKE_INTERRUPTED;
-	if (*interrupted)
+	/* A stream that has worked gets the whole timeout to resume.  Closing its connection is enough to end it. */
+	if (attempts->statement->repeats && seen.rows > 0)
+	{
+		attempts->until = now_ms() + attempts->timeout_ms;
+		seen.rows = 0;
+	}
+	if (*interrupted && !attempts->statement->repeats)
 		wake = cancel(connection, &query, &result);
 	free(text);
 	if (wake != WAKE_READY)
@@ -246,7 +265,8 @@ static enum verdict attempt(struct attempts *attempts)
 		case REACH_YES:
 			break;
 	}
-	if (!statement->is_verbatim && leave_if_too_old(attempts->connection, statement->query.text))
+	if (!statement->is_verbatim &&
+		leave_if_too_old(attempts->connection, text_for_server(attempts->connection, statement)))
 		return NOT_HERE;
 	/* One that leaves at the last moment would make "unknown" of a write that all others were refused. */
 	if (until < now_ms() + least_ms)

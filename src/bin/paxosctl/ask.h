@@ -23,15 +23,17 @@ enum effect
 
 struct statement
 {
-	struct query query; /* "@" in its text is the schema of the functions */
+	struct query query;     /* "@" in its text is the schema of the functions */
+	const char *older_text; /* for a server that lacks a function of the query, or NULL */
 	enum effect effect;
 	const char *request_id;
 	char *random_id;  /* the buffer of request_id if paxosctl has made it up; a server's ID may replace it */
 	bool own_id;      /* the user made it up, to repeat the call if need be */
 	bool is_verbatim; /* "@" has no special meaning in its text */
 	bool no_limit;    /* it takes as long as it takes */
-	bool in_transaction;  /* it cannot be sent again after an error */
-	bool repeats;         /* until Ctrl-C, which counts more than an answer */
+	bool in_transaction; /* it cannot be sent again after an error */
+	bool
+		repeats; /* until Ctrl-C, which counts more than an answer; on_row updates its values, so it can resume */
 	bool keeps_interrupt; /* after Ctrl-C, interrupt_came() stays true, so that the caller's loop ends too */
 	const char *handled_sqlstate; /* the caller handles this refusal, so it is not reported */
 };

@@ -40,12 +40,19 @@ static void print_event(const char *kind, const char *key, const char *value)
 	putchar('\n');
 }
 
-/* One event's line, or one run of the program. */
-static void tell(const PGresult *events, int row, char *const *program)
+struct watcher
 {
-	char *kind = PQgetvalue(events, row, WATCH_KIND);
-	char *key = PQgetvalue(events, row, WATCH_KEY);
-	char *value = PQgetvalue(events, row, WATCH_VALUE);
+	char *const *program;
+	struct table *table;
+	char seen[32]; /* empty if the next answer has to be a listing */
+};
+
+/* One event's line, or one run of the program. */
+static void tell(const PGresult *event, char *const *program)
+{
+	char *kind = PQgetvalue(event, 0, WATCH_KIND);
+	char *key = PQgetvalue(event, 0, WATCH_KEY);
+	char *value = PQgetvalue(event, 0, WATCH_VALUE);
 	const struct variable variables[] = {{"PAXOS_EVENT", kind}, {"PAXOS_KEY", key}, {NULL, NULL}};
 	pid_t child;
 	int status = 0;
@@ -60,15 +67,19 @@ static void tell(const PGresult *events, int row, char *const *program)
 		remark("\"%s\" exited with status %d", program[0], status);
 }
 
-/* An answer is one "idle", or events. */
-static void tell_all(const PGresult *events, char *const *program, struct table *table)
+static void take_event(void *context, const PGresult *event)
 {
-	if (strcmp(PQgetvalue(events, 0, WATCH_KIND), "idle") == 0)
+	struct watcher *watcher = context;
+
+	snprintf(watcher->seen, sizeof watcher->seen, "%s", PQgetvalue(event, 0, WATCH_SEEN));
+	if (strcmp(PQgetvalue(event, 0, WATCH_KIND), "idle") == 0)
 		return;
-	if (table != NULL)
-		table_add_whole(table, events);
-	for (int i = 0; table == NULL && i < PQntuples(events); i++)
-		tell(events, i, program);
+	if (watcher->table != NULL)
+		table_add_whole(watcher->table, event);
+	else
+		tell(event, watcher->program);
+	if (!output_flush())
+		exit(EXIT_NOT_DONE);
 }
 
 /* NULL: the options name no form in which rows are printed as they come. */
@@ -82,41 +93,36 @@ static struct table *table_of_events(const struct session *session, const struct
 	return NULL;
 }
 
+/* The wait is short, so that a node that says nothing is soon left.  paxos_watch() serves the extension before 0.7.0. */
+#define WATCH_QUERY(function, prefix)                                                                        \
+	"SELECT kind, revision, key, value, create_revision, seen FROM @" function                               \
+	"(CASE WHEN $1 OPERATOR(pg_catalog.<>) '' THEN $1::bigint END, " prefix ", '1 s'::interval, $3)"
+
 /* Whoever is asked next, "seen" is where to go on. */
 enum exit_status run_watch(struct session *session, const struct arguments *arguments)
 {
 	int n_words = arguments->count - arguments->behind;
-	char **program = arguments->behind > 0 ? arguments->words + n_words : NULL;
-	char seen[32] = "";
+	struct watcher watcher = {.program = arguments->behind > 0 ? arguments->words + n_words : NULL};
+	const struct statement watch = {
+		.repeats = true,
+		.query = {WATCH_QUERY("paxos_watch_stream", "ARRAY[$2]"),
+				  {watcher.seen, n_words > 0 ? arguments->words[0] : "", partition_of(arguments)},
+				  3,
+				  take_event,
+				  &watcher},
+		.older_text = WATCH_QUERY("paxos_watch", "$2")};
 	enum exit_status status = EXIT_DONE;
-	struct table *table;
 
 	if (n_words > 1)
 	{
 		complain("watch takes one prefix\nHINT:  Put -- before the program to run.");
 		return EXIT_NOT_DONE;
 	}
-	table = table_of_events(session, arguments);
-	while (status == EXIT_DONE && output_flush())
-	{
-		/* short enough for a node that says nothing to be left */
-		const struct statement watch = {
-			.repeats = true,
-			.query = {"SELECT kind, revision, key, value, create_revision, seen"
-					  " FROM @paxos_watch($1::bigint, $2, '1 s'::interval, $3)",
-					  {seen[0] != '\0' ? seen : NULL, n_words > 0 ? arguments->words[0] : "",
-					   partition_of(arguments)},
-					  3}};
-		PGresult *events = request(session, arguments, &watch, &status);
-
-		if (events == NULL)
-			break;
-		tell_all(events, program, table);
-		snprintf(seen, sizeof seen, "%s", PQgetvalue(events, PQntuples(events) - 1, WATCH_SEEN));
-		PQclear(events);
-	}
-	if (table != NULL)
-		table_end(table, NULL);
+	watcher.table = table_of_events(session, arguments);
+	while (status == EXIT_DONE)
+		PQclear(request(session, arguments, &watch, &status));
+	if (watcher.table != NULL)
+		table_end(watcher.table, NULL);
 	return status;
 }
 

@@ -84,6 +84,8 @@ enum wake query_receive(PGconn *server, const struct query *query, int64_t until
 		{
 			query->on_row(query->context, next);
 			PQclear(next);
+			if (query->row_ms != 0)
+				until = now_ms() + query->row_ms;
 			continue;
 		}
 		PQclear(*result); /* of several the last one counts */

@@ -26,6 +26,7 @@ struct query
 	/* If there is one, it gets each row as it comes, and the result in the end has none. */
 	void (*on_row)(void *context, const PGresult *row);
 	void *context;
+	int64_t row_ms;   /* unless 0, the rows never end, and each is due this long after the previous one */
 	int bytea_length; /* unless 0, $1 is a bytea of this length instead */
 	bool binary_result;
 	bool row_by_row; /* for query_next_result(); implied by on_row */

@@ -35,10 +35,10 @@
 static const char *const ordinary_functions[] = {
 	/* keys and tables */
 	"paxos_get", "paxos_put", "may_read", "paxos_txn", "paxos_get_bytea", "paxos_get_row", "paxos_get_many",
-	"paxos_range", "paxos_prefix", "paxos_sync", "paxos_wait", "paxos_watch", "paxos_put_bytea",
-	"paxos_batch", "paxos_batch_json", "paxos_insert", "paxos_update", "paxos_cas", "paxos_cas_revision",
-	"paxos_increment", "paxos_delete", "paxos_delete_prefix", "paxos_delete_range", "paxos_outcome",
-	"paxos_request_id", "paxos_ttl", "paxos_history", "paxos_as_of", "paxos_execute", "owns",
+	"paxos_range", "paxos_prefix", "paxos_sync", "paxos_wait", "paxos_watch", "paxos_watch_stream",
+	"paxos_put_bytea", "paxos_batch", "paxos_batch_json", "paxos_insert", "paxos_update", "paxos_cas",
+	"paxos_cas_revision", "paxos_increment", "paxos_delete", "paxos_delete_prefix", "paxos_delete_range",
+	"paxos_outcome", "paxos_request_id", "paxos_ttl", "paxos_history", "paxos_as_of", "paxos_execute", "owns",
 	"read_definitions", "paxos_shard_addresses",
 	/* leases and locks */
 	"paxos_lease", "paxos_lease_put", "paxos_keep_alive", "paxos_keep_alive_many", "paxos_end_lease",

@@ -1,7 +1,8 @@
 /*
- * watch.c - paxos_watch(): what has happened to keys since a revision, now or as soon as something does.
+ * watch.c - paxos_watch() and paxos_watch_stream(): what has happened to keys since a revision, now or as soon as something does.
  *
- * shared/watch_answer.c decides what the rows are.  This file is its host: arguments, the table, the wait, the result.
+ * shared/watch_answer.c decides what the rows of an answer are.  This file is its host: arguments, the table, the wait, the result.  A stream
+ * is a series of such answers, which api/row_stream.c sends to the client.
  */
 #include "postgres.h"
 
@@ -23,6 +24,7 @@
 #include "pg_compat.h"
 #include "store/api/arguments.h"
 #include "store/api/result.h"
+#include "store/api/row_stream.h"
 #include "store/catalog/caller.h"
 #include "store/catalog/history_rows.h"
 #include "store/catalog/kv_scan.h"
@@ -35,6 +37,16 @@
 #include "store/shared/watch_answer.h"
 
 PG_FUNCTION_INFO_V1(paxos_watch);
+PG_FUNCTION_INFO_V1(paxos_watch_stream);
+
+enum
+{
+	ARGUMENT_AFTER,
+	ARGUMENT_PREFIX,
+	ARGUMENT_MAX_WAIT,
+	ARGUMENT_PARTITION,
+	ARGUMENT_CONSISTENCY
+};
 
 enum
 {
@@ -55,15 +67,17 @@ enum
 
 typedef struct Watch
 {
-	TextArgument partition;
-	TextArgument prefix;
-	KeyRange range;
+	const char *function; /* for messages */
+	WatchedKeys keys;
+	KeyRange *ranges; /* one for each prefix */
 	ReturnSetInfo *result;
 	MemoryContext row_memory;
 	WatchWait wait;
 	uint64 deadline;
 	ReadLevel level;
-	int64 after; /* negative if the watcher knows nothing yet */
+	bool is_stream;    /* that sends to this backend's own client */
+	bool is_confirmed; /* H4: the read has been made */
+	int64 after;       /* negative if the watcher knows nothing yet */
 	struct shard_span span;
 	uint64 layout;
 	bool was_interrupted; /* by a change of the ranges, or to read the history */
@@ -79,7 +93,7 @@ static bool is_owned(const Watch *watch, uint64 *since)
 	const char *owner;
 
 	*since = 0;
-	if (state == NULL || is_members_partition(watch->partition.data, watch->partition.length))
+	if (state == NULL || is_members_partition(watch->keys.partition.data, watch->keys.partition.length))
 		return true;
 	owner = shard_map_owner(&state->own, &watch->span, since);
 	return owner != NULL && strcmp(owner, state->self.name) == 0 && shard_is_attached(state);
@@ -155,12 +169,16 @@ static bool list_rows(WatchAnswer *answer)
 	const Watch *watch = answer->context;
 	KvScan scan;
 
-	kv_scan_begin(&scan, &watch->range, GetActiveSnapshot());
-	while (kv_scan_next(&scan))
-		watch_answer_list(answer, (WatchRow){"put", DatumGetUInt64(scan.columns[KV_REVISION - 1]), scan.key,
-											 kv_scan_value(&scan), scan.key_length, scan.value_length,
-											 DatumGetUInt64(scan.columns[KV_CREATE_REVISION - 1])});
-	kv_scan_end(&scan);
+	for (int i = 0; i < watch->keys.n_prefixes; i++)
+	{
+		kv_scan_begin(&scan, &watch->ranges[i], GetActiveSnapshot());
+		while (kv_scan_next(&scan))
+			watch_answer_list(answer,
+							  (WatchRow){"put", DatumGetUInt64(scan.columns[KV_REVISION - 1]), scan.key,
+										 kv_scan_value(&scan), scan.key_length, scan.value_length,
+										 DatumGetUInt64(scan.columns[KV_CREATE_REVISION - 1])});
+		kv_scan_end(&scan);
+	}
 	return true;
 }
 
@@ -226,22 +244,34 @@ static bool may_be_lost(const Watch *watch, uint64 revision)
 		   revision < strtou64(shard_row_read(SHARD_FLOOR, GetActiveSnapshot()).value.data, NULL, 10);
 }
 
+static bool has_history_after(const Watch *watch, uint64 revision)
+{
+	for (int i = 0; i < watch->keys.n_prefixes; i++)
+	{
+		const KeptHistory *kept = history_covering(&watch->ranges[i]);
+
+		if (kept == NULL || kept->floor > revision)
+			return false;
+	}
+	return !may_be_lost(watch, revision);
+}
+
 static bool recall_rows(WatchAnswer *answer)
 {
 	Watch *watch = answer->context;
-	const KeptHistory *kept = history_covering(&watch->range);
 	Recall recall = {.watch = watch, .after = answer->seen};
 	AttrNumber columns[] = {COLUMN_REVISION + 1, COLUMN_KEY + 1};
 	Oid operators[] = {Int8LessOperator, TextLessOperator};
 	Oid collations[] = {InvalidOid, C_COLLATION_OID};
 	bool nulls_first[] = {false, false};
 
-	if (kept == NULL || kept->floor > recall.after || may_be_lost(watch, recall.after))
+	if (!has_history_after(watch, recall.after))
 		return false;
 	recall.slot = MakeSingleTupleTableSlot(watch->result->setDesc, &TTSOpsMinimalTuple);
 	recall.sort = tuplesort_begin_heap(watch->result->setDesc, lengthof(columns), columns, operators,
 									   collations, nulls_first, work_mem, NULL, TUPLESORT_NONE);
-	history_walk(&watch->range, sort_change, &recall);
+	for (int i = 0; i < watch->keys.n_prefixes; i++)
+		history_walk(&watch->ranges[i], sort_change, &recall);
 	tuplesort_performsort(recall.sort);
 	while (!recall.has_gap && tuplesort_gettupleslot(recall.sort, true, false, recall.slot, NULL) &&
 		   watch_answer_recall(answer, row_of_slot(recall.slot)))
@@ -288,20 +318,19 @@ static pg_noinline uint64 give_answer(Watch *watch, int64 after)
 	static const WatchHost host = {give_row, forget_rows, list_keys, wait_for_change, recall_changes};
 	static WatchCursor cursor;
 	const EState *query = watch->result->econtext->ecxt_estate;
+	/* A stream's client does not hold a whole answer, and cutting one would only have the history sorted again for the rest. */
 	WatchAnswer answer = {.host = &host,
 						  .context = watch,
 						  .cursor = &cursor,
-						  .partition = watch->partition.data,
-						  .partition_length = watch->partition.length,
-						  .prefix = watch->prefix.data,
-						  .prefix_length = watch->prefix.length,
-						  .max_bytes = ANSWER_BYTES,
-						  .max_rows = ANSWER_ROWS,
+						  .keys = watch->keys,
+						  .max_bytes = watch->is_stream ? PG_UINT64_MAX : ANSWER_BYTES,
+						  .max_rows = watch->is_stream ? PG_UINT64_MAX : ANSWER_ROWS,
 						  .since = watch->since};
 
 	/* A transaction block may hold locks that apply needs (W24), so its wait stays short. */
-	watch_wait_begin(&watch->wait, watch->partition, watch->prefix,
-					 query != NULL && !IsTransactionBlock() ? query->es_plannedstmt : NULL);
+	watch_wait_begin(&watch->wait, &watch->keys,
+					 watch->is_stream || (query != NULL && !IsTransactionBlock() &&
+										  client_can_hide_snapshot(query->es_plannedstmt)));
 	PG_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
 	{
 		watch_answer(&answer, after);
@@ -311,33 +340,27 @@ static pg_noinline uint64 give_answer(Watch *watch, int64 after)
 	return answer.seen;
 }
 
-/* ---------------------------------------------------------------- the function */
+/* ---------------------------------------------------------------- one answer, in any shard */
 
-static void check_state(void)
+static void check_state(const Watch *watch)
 {
 	/* A call from another shard has this server's default isolation level, and waits for a second at most. */
 	if (IsolationUsesXactSnapshot() && !caller_is_remote())
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_watch()"),
+				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", watch->function),
 				 errdetail("The transaction's snapshot would hold back VACUUM during the wait."),
-				 errhint("Call %s before BEGIN, under READ COMMITTED.", "paxos_watch()")));
+				 errhint("Call %s before BEGIN, under READ COMMITTED.", watch->function)));
 	if (watch_ring() == NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("watches are disabled on this node"), errdetail("paxoskv.watch_buffer is 0."),
 						errhint("Set it to a few megabytes and restart the server.")));
 }
 
-static uint64 deadline_of(FunctionCallInfo fcinfo)
+static void check_privileges(const Watch *watch)
 {
-	const Interval *wait;
-	double ms; /* an interval may be longer than a clock can show */
-
-	sql_require_argument(fcinfo, 2, "max_wait");
-	wait = PG_GETARG_INTERVAL_P(2);
-	ms = (double) wait->time / 1000 +
-		 (wait->day + (double) wait->month * DAYS_PER_MONTH) * (SECS_PER_DAY * 1000.0);
-	return clock_ms() + (uint64) Min(Max(ms, 0), MAX_WAIT_MS);
+	for (int i = 0; i < watch->keys.n_prefixes; i++)
+		privileges_check_range(&watch->ranges[i]);
 }
 
 /*
@@ -367,7 +390,9 @@ static bool watch_here(void *argument)
 	Watch *watch = argument;
 	int64 after = watch->after;
 
-	(void) client_wait_for_read(watch->level);
+	if (!watch->is_confirmed)
+		(void) client_wait_for_read(watch->level);
+	watch->is_confirmed = true;
 	/* Only apply fills the ring. */
 	if (after >= 0 && RecoveryInProgress())
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -389,8 +414,8 @@ static bool watch_here(void *argument)
 		 */
 		if (watch->after >= (int64) watch->since)
 			wait_for_revision(watch->level, watch->after);
-		check_state();
-		privileges_check_range(&watch->range);
+		check_state(watch);
+		check_privileges(watch);
 		seen = give_answer(watch, after);
 		if (!is_still_owned(watch))
 			continue;
@@ -399,29 +424,151 @@ static bool watch_here(void *argument)
 		after = (int64) seen; /* an interrupted answer has no changes */
 	}
 	/* No row has been sent yet, and the privilege may have been revoked during the wait. */
-	privileges_check_range(&watch->range);
+	check_privileges(watch);
 	return true;
+}
+
+/* ---------------------------------------------------------------- the functions */
+
+static uint64 max_wait_ms(FunctionCallInfo fcinfo)
+{
+	const Interval *wait;
+	double ms; /* an interval may be longer than a clock can show */
+
+	sql_require_argument(fcinfo, ARGUMENT_MAX_WAIT, "max_wait");
+	wait = PG_GETARG_INTERVAL_P(ARGUMENT_MAX_WAIT);
+	ms = (double) wait->time / 1000 +
+		 (wait->day + (double) wait->month * DAYS_PER_MONTH) * (SECS_PER_DAY * 1000.0);
+	return (uint64) Min(Max(ms, 0), MAX_WAIT_MS);
+}
+
+/* Reads the other arguments, and sets up the result. */
+static void begin_watch(Watch *watch, FunctionCallInfo fcinfo)
+{
+	TextArgument partition = sql_text_argument(fcinfo, ARGUMENT_PARTITION, "partition");
+	const WatchBytes *prefixes = watch->keys.prefixes;
+	int n = watch->keys.n_prefixes;
+
+	sql_check_partition(partition);
+	watch->keys.partition = (WatchBytes){partition.data, partition.length};
+	watch->deadline = clock_ms() + max_wait_ms(fcinfo);
+	client_require_database();
+	InitMaterializedSRF(fcinfo, 0);
+	watch->result = (ReturnSetInfo *) fcinfo->resultinfo;
+	watch->row_memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv watch row", ALLOCSET_DEFAULT_SIZES);
+	watch->after = PG_ARGISNULL(ARGUMENT_AFTER) ? -1 : PG_GETARG_INT64(ARGUMENT_AFTER);
+	watch->level = sql_consistency_argument(fcinfo, ARGUMENT_CONSISTENCY);
+	watch->ranges = palloc(n * sizeof(KeyRange));
+	for (int i = 0; i < n; i++)
+		watch->ranges[i] =
+			key_range_of_prefix(partition.data, partition.length, prefixes[i].data, prefixes[i].length);
+	watch->span = shard_span_of_range(&watch->ranges[0]);
+	watch->span.end = shard_span_of_range(&watch->ranges[n - 1]).end;
 }
 
 Datum paxos_watch(PG_FUNCTION_ARGS)
 {
-	Watch watch = {0};
+	TextArgument prefix = sql_text_argument(fcinfo, ARGUMENT_PREFIX, "prefix");
+	WatchBytes watched = {prefix.data, prefix.length};
+	Watch watch = {.function = "paxos_watch()", .keys = {.prefixes = &watched, .n_prefixes = 1}};
 
-	watch.prefix = sql_text_argument(fcinfo, 1, "prefix");
-	watch.partition = sql_text_argument(fcinfo, 3, "partition");
-	sql_check_partition(watch.partition);
-	watch.deadline = deadline_of(fcinfo);
-	client_require_database();
-	InitMaterializedSRF(fcinfo, 0);
-	watch.result = (ReturnSetInfo *) fcinfo->resultinfo;
-	watch.row_memory =
-		AllocSetContextCreate(CurrentMemoryContext, "paxoskv watch row", ALLOCSET_DEFAULT_SIZES);
-	watch.after = PG_ARGISNULL(0) ? -1 : PG_GETARG_INT64(0);
-	watch.level = sql_consistency_argument(fcinfo, 4);
-	watch.range = key_range_of_prefix(watch.partition.data, watch.partition.length, watch.prefix.data,
-									  watch.prefix.length);
-	watch.span = shard_span_of_range(&watch.range);
+	begin_watch(&watch, fcinfo);
 	shard_route_read(fcinfo, &watch.span, watch_here, &watch, NULL);
 	MemoryContextDelete(watch.row_memory);
+	PG_RETURN_NULL();
+}
+
+static int compare_prefixes(const void *a, const void *b)
+{
+	const WatchBytes *one = a;
+	const WatchBytes *other = b;
+
+	return compare_bytes(one->data, one->length, other->data, other->length);
+}
+
+/* A prefix that begins with another one is dropped, so that no key is listed twice. */
+static WatchedKeys read_prefixes(FunctionCallInfo fcinfo)
+{
+	int n;
+	const TextArgument *given = sql_text_array_argument(fcinfo, ARGUMENT_PREFIX, "prefixes", &n);
+	WatchBytes *prefixes = palloc(n * sizeof(*prefixes));
+	int n_kept = 1;
+
+	if (n == 0 || n > WATCH_PREFIXES_MAX)
+		ereport(ERROR,
+				(errcode(n == 0 ? ERRCODE_INVALID_PARAMETER_VALUE : ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("cannot watch %d prefixes", n),
+				 errdetail("A stream follows 1 to %d prefixes.", WATCH_PREFIXES_MAX),
+				 errhint("A shorter prefix covers more keys, and an empty one covers the partition.")));
+	for (int i = 0; i < n; i++)
+		prefixes[i] = (WatchBytes){given[i].data, given[i].length};
+	qsort(prefixes, n, sizeof(*prefixes), compare_prefixes);
+	for (int i = 1; i < n; i++)
+	{
+		WatchBytes last = prefixes[n_kept - 1];
+
+		if (prefixes[i].length < last.length || memcmp(prefixes[i].data, last.data, last.length) != 0)
+			prefixes[n_kept++] = prefixes[i];
+	}
+	return (WatchedKeys){.prefixes = prefixes, .n_prefixes = n_kept};
+}
+
+/* Gets the next answer and sends it.  Returns false if the stream has to end, so that the client can repeat the call in time or elsewhere. */
+static bool stream_answer(Watch *watch, FunctionCallInfo fcinfo, RowStream *stream, uint64 wait_ms)
+{
+	uint64 now = clock_ms();
+	Interval wait = {.time = (TimeOffset) (Max(watch->deadline, now) - now) * 1000};
+	bool is_sent = false;
+	TupleTableSlot *row;
+	bool goes_on;
+
+	/* Another shard is asked with the call's arguments. */
+	fcinfo->args[ARGUMENT_AFTER] = (NullableDatum){Int64GetDatum(watch->after), watch->after < 0};
+	fcinfo->args[ARGUMENT_MAX_WAIT].value = IntervalPGetDatum(&wait);
+	shard_route_read(fcinfo, &watch->span, watch_here, watch, NULL);
+	goes_on = wait_ms > 0 && !watch_wait_is_out_of_time() && !primary_awaits_session();
+	row_stream_check(stream);
+	while ((row = row_stream_next(stream)) != NULL)
+	{
+		bool is_idle = *VARDATA_ANY(DatumGetTextPP(row->tts_values[COLUMN_KIND])) == 'i';
+
+		watch->after = DatumGetInt64(row->tts_values[COLUMN_SEEN]);
+		/* H4: a stream without changes repeats its read, as a loop of calls would. */
+		watch->is_confirmed &= !is_idle;
+		/* Another shard answers each second, whatever max_wait is. */
+		if ((is_sent = !is_idle || !goes_on || clock_ms() >= watch->deadline))
+			row_stream_send(stream);
+	}
+	row_stream_flush(stream, !is_sent);
+	if (is_sent)
+		watch->deadline = clock_ms() + wait_ms;
+	return goes_on;
+}
+
+Datum paxos_watch_stream(PG_FUNCTION_ARGS)
+{
+	Watch watch = {.function = "paxos_watch_stream()", .keys = read_prefixes(fcinfo)};
+	uint64 wait_ms = max_wait_ms(fcinfo);
+	MemoryContext memory;
+	MemoryContext caller;
+	RowStream stream;
+
+	begin_watch(&watch, fcinfo);
+	/* Another shard gets one answer for each call. */
+	if (caller_is_remote())
+	{
+		shard_route_read(fcinfo, &watch.span, watch_here, &watch, NULL);
+		PG_RETURN_NULL();
+	}
+	check_state(&watch);
+	stream = row_stream_begin(fcinfo);
+	watch.is_stream = true;
+	watch.deadline = 0; /* the first answer comes at once */
+	memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv watch answer", ALLOCSET_DEFAULT_SIZES);
+	caller = MemoryContextSwitchTo(memory);
+	while (stream_answer(&watch, fcinfo, &stream, wait_ms))
+		MemoryContextReset(memory);
+	MemoryContextSwitchTo(caller);
 	PG_RETURN_NULL();
 }

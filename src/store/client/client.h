@@ -12,6 +12,8 @@
 
 #include "postgres.h"
 
+#include "executor/execdesc.h"
+
 #include "pg_compat.h"
 
 #include "datatype/timestamp.h"
@@ -116,6 +118,8 @@ typedef struct QueryRun
 	MemoryContext memory; /* of its plan's expressions */
 	uint64 read_index;    /* 0 until there is one */
 	uint64 commands;      /* client_commands_applied() at that time */
+	QueryDesc *query;
+	uint64 max_rows; /* after which the executor returns, or 0 */
 } QueryRun;
 
 /* The innermost one, or NULL.  It is set by hooks.c. */

@@ -145,7 +145,10 @@ static uint64 find_read_index(const Wanted *wanted, uint64 deadline)
 		return run->read_index;
 	index = request_slot(REQUEST_READ, wanted->level == READ_LEADER, deadline);
 	if (run != NULL)
-		*run = (QueryRun){run->memory, index, client_commands_applied()};
+	{
+		run->read_index = index;
+		run->commands = client_commands_applied();
+	}
 	return index;
 }
 

@@ -2,8 +2,8 @@
  * watch_wait.c - waiting for changes of keys.
  *
  * A statement's snapshot keeps all later versions of every row of the database.  One that waits for minutes would make each
- * change of a busy key dearer than the last.  So while it only waits, and needs its snapshot for nothing, it is left out of
- * what VACUUM considers, as VACUUM itself is (H6).
+ * change of a busy key dearer than the last.  So while it only waits, and needs its snapshot for nothing, it does not advertise
+ * an xmin (H6).  PostgreSQL sets that again with the next snapshot.
  */
 #include "postgres.h"
 
@@ -16,7 +16,6 @@
 #include "nodes/plannodes.h"
 #include "optimizer/optimizer.h"
 #include "storage/ipc.h"
-#include "storage/lwlock.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "utils/fmgroids.h"
@@ -28,6 +27,7 @@
 #include "pg_compat.h"
 #include "store/catalog/caller.h"
 #include "store/client/client.h"
+#include "store/client/port.h"
 #include "store/client/watch_wait.h"
 #include "store/shared/clock.h"
 #include "store/shared/watchers.h"
@@ -101,8 +101,16 @@ static const void *sole_call(const Plan *plan)
 	return IsA(plan, Result) && plan->lefttree == NULL && list_length(columns) == 1 ? first : NULL;
 }
 
-/* Whether nothing in this transaction will look at a table with a snapshot that it has now. */
-static bool can_hide(const PlannedStmt *plan)
+bool client_has_only_own_snapshot(void)
+{
+	/* Any catalog lookup leaves this snapshot registered, and the next one takes a new one. */
+	InvalidateCatalogSnapshot();
+	/* Cursors, suspended portals, large objects and exported snapshots are all registered. */
+	return XactIsoLevel == XACT_READ_COMMITTED && !TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+		   ThereAreNoPriorRegisteredSnapshots();
+}
+
+bool client_can_hide_snapshot(const PlannedStmt *plan)
 {
 	const FuncExpr *call;
 
@@ -113,22 +121,23 @@ static bool can_hide(const PlannedStmt *plan)
 	/* An argument such as lo_open() can keep the statement's own snapshot for later statements. */
 	if (IsTransactionBlock() && contain_volatile_functions((Node *) call->args))
 		return false;
-	/* Any catalog lookup leaves this snapshot registered, and the next one takes a new one. */
-	InvalidateCatalogSnapshot();
-	/* Cursors, suspended portals, large objects and exported snapshots are all registered. */
-	return XactIsoLevel == XACT_READ_COMMITTED && !TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-		   ThereAreNoPriorRegisteredSnapshots();
+	return client_has_only_own_snapshot();
 }
 
+/* Like SnapshotResetXmin(), this needs no lock. */
+void client_give_up_snapshot(void)
+{
+	InvalidateCatalogSnapshot();
+	MyProc->xmin = InvalidTransactionId;
+}
+
+/* Even a read of the latest state needs an xmin, so that VACUUM leaves the values that are stored out of line. */
 static void set_hidden(bool hidden)
 {
-	if (hidden == ((MyProc->statusFlags & PROC_IN_VACUUM) != 0))
-		return;
-	InvalidateCatalogSnapshot();
-	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
-	MyProc->statusFlags ^= PROC_IN_VACUUM;
-	ProcGlobal->statusFlags[MyProc->pgxactoff] = MyProc->statusFlags;
-	LWLockRelease(ProcArrayLock);
+	if (hidden)
+		client_give_up_snapshot();
+	else if (!TransactionIdIsValid(MyProc->xmin) && ActiveSnapshotSet())
+		(void) GetLatestSnapshot();
 }
 
 const PlannedStmt *client_running_plan(void)
@@ -139,7 +148,7 @@ const PlannedStmt *client_running_plan(void)
 
 void client_hide_snapshot(bool hides)
 {
-	set_hidden(hides && can_hide(client_running_plan()));
+	set_hidden(hides && client_can_hide_snapshot(client_running_plan()));
 }
 
 void client_sleep_without_snapshot(long ms)
@@ -154,12 +163,12 @@ void client_sleep_without_snapshot(long ms)
 
 /* ---------------------------------------------------------------- waiting */
 
-void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument prefix, const PlannedStmt *plan)
+void watch_wait_begin(WatchWait *wait, const WatchedKeys *keys, bool hides_snapshot)
 {
-	wait->hidden = can_hide(plan);
+	wait->hidden = hides_snapshot;
 	wait->ended = false;
 	wait->quiet = (WatchCursor){0};
-	watcher_register(partition.data, partition.length, prefix.data, prefix.length);
+	watcher_register(keys);
 	if (MyBackendType == B_BACKEND)
 		pg_atomic_fetch_add_u32(&watch_ring()->clients, 1);
 }
@@ -169,7 +178,6 @@ void watch_wait_end(WatchWait *wait)
 	if (wait->ended)
 		return;
 	wait->ended = true;
-	set_hidden(false); /* a caught error does not end the transaction */
 	watcher_unregister();
 	if (MyBackendType == B_BACKEND)
 		pg_atomic_fetch_sub_u32(&watch_ring()->clients, 1);
@@ -181,7 +189,7 @@ void watch_wait_failed(int code, Datum wait)
 }
 
 /* In milliseconds from now. */
-static long time_left(const WatchWait *wait, uint64 deadline)
+static long time_left(uint64 deadline)
 {
 	uint64 now = clock_ms();
 	int64 left = deadline > now ? (int64) (deadline - now) : 0;
@@ -196,16 +204,41 @@ static long time_left(const WatchWait *wait, uint64 deadline)
 	return (long) Min(left, INT_MAX / 2);
 }
 
+bool watch_wait_is_out_of_time(void)
+{
+	return time_left(PG_INT64_MAX) == 0;
+}
+
+/* A backend that only waits for its latch would keep its connection slot long after its client has gone. */
+static void sleep_beside_client(long ms)
+{
+	uint32 wait_event = compat_wait_event("PaxoskvWatch");
+	WaitEvent event;
+
+	if (MyProcPort == NULL || !WaitEventSetCanReportClosed())
+	{
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, wait_event);
+		return;
+	}
+	ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_CLOSED, NULL);
+	if (WaitEventSetWait(FeBeWaitSet, ms, &event, 1, wait_event) == 0)
+		return;
+	if (event.events & WL_POSTMASTER_DEATH)
+		proc_exit(1);
+	if (event.events & WL_SOCKET_CLOSED)
+		ClientConnectionLost = InterruptPending = true;
+}
+
 /* Not inlined: gcc warns of variables that live across the jump. */
 static pg_noinline void sleep_until_called(WatchWait *wait, uint64 deadline)
 {
 	long left;
 
-	while ((left = time_left(wait, deadline)) > 0 && !watcher_prepare_sleep())
+	while ((left = time_left(deadline)) > 0 && !watcher_prepare_sleep())
 	{
-		set_hidden(wait->hidden);
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, left,
-						 compat_wait_event("PaxoskvWatch"));
+		if (wait->hidden)
+			client_give_up_snapshot();
+		sleep_beside_client(left);
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}

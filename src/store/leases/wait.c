@@ -29,10 +29,12 @@ void lease_nap(uint64 ms)
 
 void lease_wait_begin(LeaseWait *wait, const char *prefix)
 {
+	WatchBytes watched = {prefix, (uint32) strlen(prefix)};
+
 	wait->polls = watch_ring() == NULL;
 	if (!wait->polls)
-		watch_wait_begin(&wait->watch, partition, (TextArgument){prefix, (uint32) strlen(prefix)},
-						 client_running_plan());
+		watch_wait_begin(&wait->watch, &(WatchedKeys){{partition.data, partition.length}, &watched, 1},
+						 client_can_hide_snapshot(client_running_plan()));
 }
 
 void lease_wait(LeaseWait *wait, uint64 until)

@@ -680,7 +680,6 @@ static void await_reply(ShardCall *call)
 	}
 	PG_CATCH();
 	{
-		client_hide_snapshot(false);
 		PQclear(result);
 		if (call->effect != EFFECT_INTERNAL)
 			close_link(call->link);

@@ -62,6 +62,22 @@ extern void watch_wake_all(void);
 
 /* ---- watchers */
 
+#define WATCH_PREFIXES_MAX 100
+
+typedef struct WatchBytes
+{
+	const char *data;
+	uint32 length;
+} WatchBytes;
+
+/* The keys that a watcher follows.  The prefixes are sorted, and none begins with another. */
+typedef struct WatchedKeys
+{
+	WatchBytes partition;
+	const WatchBytes *prefixes;
+	int n_prefixes;
+} WatchedKeys;
+
 /* No event before the position has a later revision.  A reader keeps a cursor to avoid rescanning the ring. */
 typedef struct WatchCursor
 {

@@ -49,28 +49,28 @@ static bool is_range_delete(const WatchHead *head)
 	return head->kind == WATCH_CLEAR && head->key_length + head->value_length > 0;
 }
 
-/* Whether the range of a WATCH_CLEAR can contain a key with the prefix. */
-static bool meets_prefix(const WatchAnswer *answer, const WatchHead *head, const char *start)
+/* Whether the event's key has the prefix, or the range of a WATCH_CLEAR can contain such a key. */
+static bool meets_prefix(const WatchHead *head, const char *key, WatchBytes prefix)
 {
-	return compare_bytes(start, Min(head->key_length, answer->prefix_length), answer->prefix,
-						 answer->prefix_length) <= 0 &&
-		   (head->value_length == 0 || compare_bytes(answer->prefix, answer->prefix_length,
-													 start + head->key_length, head->value_length) < 0);
+	if (head->kind != WATCH_CLEAR)
+		return head->key_length >= prefix.length && memcmp(key, prefix.data, prefix.length) == 0;
+	return compare_bytes(key, Min(head->key_length, prefix.length), prefix.data, prefix.length) <= 0 &&
+		   (head->value_length == 0 ||
+			compare_bytes(prefix.data, prefix.length, key + head->key_length, head->value_length) < 0);
 }
 
-static bool is_watched(const WatchAnswer *answer, const WatchHead *head, const char *partition)
+static bool is_watched(const WatchedKeys *keys, const WatchHead *head, const char *partition)
 {
 	if (head->kind == WATCH_VOID)
 		return false;
 	if (head->kind == WATCH_CLEAR_ALL)
 		return true;
-	if (head->partition_length != answer->partition_length ||
-		memcmp(partition, answer->partition, answer->partition_length) != 0)
+	if (compare_bytes(partition, head->partition_length, keys->partition.data, keys->partition.length) != 0)
 		return false;
-	if (head->kind == WATCH_CLEAR)
-		return meets_prefix(answer, head, partition + head->partition_length);
-	return head->key_length >= answer->prefix_length &&
-		   memcmp(partition + head->partition_length, answer->prefix, answer->prefix_length) == 0;
+	for (int i = 0; i < keys->n_prefixes; i++)
+		if (meets_prefix(head, partition + head->partition_length, keys->prefixes[i]))
+			return true;
+	return false;
 }
 
 static WatchRow row_of_event(const WatchHead *head, const char *partition)
@@ -124,7 +124,7 @@ static bool add_changes(WatchAnswer *answer, uint64 position, uint64 through)
 		copy = palloc(head.length);
 		if (!watch_copy(position, copy, head.length))
 			return false;
-		if (is_watched(answer, &head, copy + sizeof(head)))
+		if (is_watched(&answer->keys, &head, copy + sizeof(head)))
 		{
 			if (is_range_delete(&head)) /* only the table can tell which keys remain */
 				return false;

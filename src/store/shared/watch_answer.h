@@ -47,10 +47,7 @@ struct WatchAnswer
 	const WatchHost *host;
 	void *context;
 	WatchCursor *cursor;
-	const char *partition;
-	uint32 partition_length;
-	const char *prefix;
-	uint32 prefix_length;
+	WatchedKeys keys;
 	uint64 max_bytes; /* changes end with the revision in which they get more than one of these */
 	uint64 max_rows;
 	uint64 since; /* N12: the ring lacks the watched changes before this revision */

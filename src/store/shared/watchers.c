@@ -25,20 +25,28 @@
 typedef enum WatcherState
 {
 	WATCHER_UNUSED = 0,
-	WATCHER_ARMED, /* in its bucket */
+	WATCHER_ARMED, /* its prefixes are in their buckets */
 	WATCHER_DUE,   /* called, and in the queue of those to wake */
 	WATCHER_CALLED
 } WatcherState;
 
-typedef struct Watcher
+typedef struct Prefix
 {
 	dlist_node link;
+	uint64 hash;
+	struct Watcher *watcher;
+} Prefix;
+
+typedef struct Watcher
+{
+	dlist_node link; /* in the queue */
 	WatcherState state;
 	bool is_asleep;
 	bool is_armed_in_overflow;
 	uint64 partition_hash;
-	uint64 prefix_hash;
 	WatchCursor quiet; /* the registry's, when it was called */
+	int n_prefixes;
+	Prefix prefixes[WATCH_PREFIXES_MAX];
 } Watcher;
 
 /* The lock protects all of it. */
@@ -97,17 +105,18 @@ static dlist_head *bucket_of(uint64 hash)
 static void set_state(Watcher *watcher, WatcherState state)
 {
 	Assert(LWLockHeldByMe(registry_lock));
-	if (watcher->state == WATCHER_ARMED || watcher->state == WATCHER_DUE)
+	if (watcher->state == WATCHER_DUE)
 		dlist_delete(&watcher->link);
+	for (int i = 0; watcher->state == WATCHER_ARMED && i < watcher->n_prefixes; i++)
+		dlist_delete(&watcher->prefixes[i].link);
 	registry->n_armed += (state == WATCHER_ARMED) - (watcher->state == WATCHER_ARMED);
 	watcher->state = state;
 	if (state == WATCHER_DUE)
 		dlist_push_tail(&registry->due, &watcher->link);
 	if (state == WATCHER_ARMED)
-	{
 		watcher->is_armed_in_overflow = registry->is_overflowing;
-		dlist_push_tail(bucket_of(watcher->prefix_hash), &watcher->link);
-	}
+	for (int i = 0; state == WATCHER_ARMED && i < watcher->n_prefixes; i++)
+		dlist_push_tail(bucket_of(watcher->prefixes[i].hash), &watcher->prefixes[i].link);
 }
 
 /* H5: each sleeper that this wakes comes here in turn, so the queue always drains. */
@@ -138,16 +147,17 @@ static void call(Watcher *watcher)
 	set_state(watcher, watcher->is_asleep ? WATCHER_DUE : WATCHER_CALLED);
 }
 
+/* A call also unlinks the watcher's other prefixes.  If the iterator's next entry is one of them, that still points to its successor. */
 static void call_for_prefix(uint64 hash)
 {
 	dlist_mutable_iter iter;
 
 	dlist_foreach_modify(iter, bucket_of(hash))
 	{
-		Watcher *watcher = dlist_container(Watcher, link, iter.cur);
+		const Prefix *prefix = dlist_container(Prefix, link, iter.cur);
 
-		if (watcher->prefix_hash == hash)
-			call(watcher);
+		if (prefix->hash == hash)
+			call(prefix->watcher);
 	}
 }
 
@@ -231,15 +241,20 @@ static Watcher *lock_own_entry(void)
 	return &registry->by_procno[compat_my_procno()];
 }
 
-void watcher_register(const char *partition, uint32 partition_length, const char *prefix,
-					  uint32 prefix_length)
+/* Nobody else reads the prefixes of an unused entry, so they need no lock. */
+void watcher_register(const WatchedKeys *keys)
 {
-	uint64 partition_hash = hash_partition(partition, partition_length);
-	uint64 prefix_hash = extend_hash(partition_hash, prefix, prefix_length);
-	Watcher *watcher = lock_own_entry();
+	uint64 partition_hash = hash_partition(keys->partition.data, keys->partition.length);
+	Watcher *watcher = &registry->by_procno[compat_my_procno()];
 
+	Assert(watcher->state == WATCHER_UNUSED && keys->n_prefixes <= WATCH_PREFIXES_MAX);
+	watcher->n_prefixes = keys->n_prefixes;
+	for (int i = 0; i < keys->n_prefixes; i++)
+		watcher->prefixes[i] =
+			(Prefix){.hash = extend_hash(partition_hash, keys->prefixes[i].data, keys->prefixes[i].length),
+					 .watcher = watcher};
+	watcher = lock_own_entry();
 	watcher->partition_hash = partition_hash;
-	watcher->prefix_hash = prefix_hash;
 	set_state(watcher, WATCHER_ARMED);
 	LWLockRelease(registry_lock);
 }

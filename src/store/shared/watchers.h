@@ -1,7 +1,7 @@
 /*
- * watchers.h - the processes that wait for changes of keys, each registered with its prefix (H5, H8).
+ * watchers.h - the processes that wait for changes of keys, each registered with its prefixes (H5, H8).
  *
- * A watcher is *armed* until a change concerns it, and *called* from then until it arms itself again.  A process watches one prefix at a time.
+ * A watcher is *armed* until a change concerns it, and *called* from then until it arms itself again.
  */
 #ifndef PAXOSKV_SHARED_WATCHERS_H
 #define PAXOSKV_SHARED_WATCHERS_H
@@ -29,8 +29,7 @@ extern void watchers_call(const WatchHead *head, const char *partition, const ch
 
 /* ---- a watcher */
 
-extern void watcher_register(const char *partition, uint32 partition_length, const char *prefix,
-							 uint32 prefix_length);
+extern void watcher_register(const WatchedKeys *keys);
 extern void watcher_unregister(void);
 /* Returns whether the watcher has been called.  If not, a call will set its latch. */
 extern bool watcher_prepare_sleep(void);
