@@ -8,6 +8,7 @@ SELECT paxos_put('c/old', 'before', 'h') AS before \gset
 SELECT paxos_history('c/old', partition => 'h');
 SELECT paxos_keep_history('c/', '2 days', 'h') AS begun \gset
 SELECT partition, prefix, retention, max_bytes, oldest_revision = :begun AS from_then FROM paxoskv.histories;
+SELECT now() AS unchanged \gset
 
 SET SESSION AUTHORIZATION regress_author;
 SELECT paxos_batch(ARRAY['c/a', E'c/a\001', 'c/é''', 'other'], ARRAY['1', ' 2 ', '', 'x'], 'h') AS good \gset
@@ -20,6 +21,13 @@ SELECT DISTINCT role FROM paxos_history('c/a', partition => 'h');
 SELECT to_json(key) AS key, value, revision - :before > 0 AS is_newer FROM paxos_as_of(:good, prefix => 'c/', partition => 'h');
 SELECT value FROM paxos_as_of(:good, 'c/a', partition => 'h');
 SELECT key FROM paxos_as_of(:begun, start_key => 'c/', end_key => 'c0', partition => 'h');
+
+-- every listed version can be read by its revision and by its date, also one from before the history began
+SELECT count(*), bool_and(h.value IS NOT DISTINCT FROM (SELECT value FROM paxos_as_of(h.revision, h.key, partition => 'h'))) AS by_revision,
+	bool_and(h.value IS NOT DISTINCT FROM (SELECT value FROM paxos_as_of_time(h.changed_at, h.key, partition => 'h'))) AS by_date
+FROM paxos_history(prefix => 'c/', partition => 'h') AS h;
+SELECT key, value FROM paxos_as_of_time(:'unchanged', prefix => 'c/', partition => 'h');
+SELECT value FROM paxos_as_of(:'good', 'c/a', partition => 'h');
 
 -- one statement undoes the bad change
 SELECT paxos_txn('[]', '[{"op": "delete_prefix", "prefix": "c/", "partition": "h"}]'
@@ -40,7 +48,11 @@ SELECT length(key), kind, value FROM paxos_history('c/' || repeat(chr(1), 1021),
 
 -- errors
 \set VERBOSITY sqlstate
-SELECT paxos_as_of(:before, 'c/old', partition => 'h');
+SELECT paxos_as_of(:before - 1, 'c/old', partition => 'h');
+SELECT paxos_as_of(:before, prefix => 'c/', partition => 'h');
+SELECT paxos_as_of_time('2000-01-01', 'c/old', partition => 'h');
+SELECT paxos_as_of_time('-infinity', prefix => 'c/', partition => 'h');
+SELECT paxos_as_of_time(NULL, 'c/old', partition => 'h');
 SELECT paxos_as_of(paxos_sync() + 1000, 'c/old', partition => 'h');
 \set VERBOSITY terse
 SELECT paxos_as_of(:good, prefix => 'c', partition => 'h');
@@ -58,6 +70,7 @@ SET ROLE regress_outsider;
 SELECT kind FROM paxos_history('c/new', partition => 'h');
 SELECT paxos_history('c/a', partition => 'h');
 SELECT paxos_as_of(:good, prefix => 'c/', partition => 'h');
+SELECT paxos_as_of_time(now(), 'c/a', partition => 'h');
 SELECT paxos_ttl('c/a', 'h');
 SELECT count(*) FROM paxoskv.kv WHERE partition = 'paxoskv:history';
 SELECT count(*) FROM paxos_range(partition => 'paxoskv:history');

@@ -51,6 +51,19 @@ REVOKE ALL ON paxoskv.stat_failover FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_stat_failover() TO pg_monitor;
 GRANT SELECT ON paxoskv.stat_failover TO pg_monitor;
 
+CREATE FUNCTION @extschema@.paxos_as_of_time(
+	moment timestamptz, key text DEFAULT NULL, prefix text DEFAULT NULL, start_key text DEFAULT NULL, end_key text DEFAULT NULL,
+	partition text DEFAULT 'default', consistency text DEFAULT NULL)
+RETURNS SETOF paxoskv.key_value
+AS 'MODULE_PATHNAME', 'paxos_as_of_time'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text) IS
+	'returns the rows of a key, a prefix or a range as they were at a time; ignores the transaction''s snapshot';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION @extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text) TO paxoskv_reader;
+
 CREATE FUNCTION paxoskv.read_join_state()
 RETURNS text
 AS 'MODULE_PATHNAME', 'paxoskv_read_join_state'

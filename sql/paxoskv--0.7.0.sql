@@ -2078,6 +2078,13 @@ RETURNS SETOF paxoskv.key_value
 AS 'MODULE_PATHNAME', 'paxos_as_of'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+CREATE FUNCTION @extschema@.paxos_as_of_time(
+	moment timestamptz, key text DEFAULT NULL, prefix text DEFAULT NULL, start_key text DEFAULT NULL, end_key text DEFAULT NULL,
+	partition text DEFAULT 'default', consistency text DEFAULT NULL)
+RETURNS SETOF paxoskv.key_value
+AS 'MODULE_PATHNAME', 'paxos_as_of_time'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
 -- src/store/catalog/history_rows.h describes the keys.
 CREATE VIEW paxoskv.histories WITH (security_barrier) AS
 SELECT pg_catalog.convert_from(pg_catalog.substr(n.bytes, 1, n.length), 'UTF8') AS partition,
@@ -2101,6 +2108,8 @@ COMMENT ON FUNCTION @extschema@.paxos_history(text, text, text, text, text, text
 	'returns the versions of a key, a prefix or a range, ordered by key and revision; ignores the transaction''s snapshot';
 COMMENT ON FUNCTION @extschema@.paxos_as_of(bigint, text, text, text, text, text, text) IS
 	'returns the rows of a key, a prefix or a range as they were at a revision; ignores the transaction''s snapshot';
+COMMENT ON FUNCTION @extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text) IS
+	'returns the rows of a key, a prefix or a range as they were at a time; ignores the transaction''s snapshot';
 COMMENT ON VIEW paxoskv.histories IS 'prefixes whose keys keep their earlier versions';
 COMMENT ON COLUMN paxoskv.histories.partition IS 'partition of the keys';
 COMMENT ON COLUMN paxoskv.histories.prefix IS 'prefix of the keys; empty for the whole partition';
@@ -2119,7 +2128,8 @@ REVOKE ALL ON FUNCTION
 	@extschema@.paxos_ttl(text, text, text),
 	@extschema@.paxos_keep_history(text, interval, text, bigint, text),
 	@extschema@.paxos_history(text, text, text, text, text, text),
-	@extschema@.paxos_as_of(bigint, text, text, text, text, text, text)
+	@extschema@.paxos_as_of(bigint, text, text, text, text, text, text),
+	@extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text)
 FROM PUBLIC;
 
 -- ---------------------------------------------------------------- shards
@@ -2382,7 +2392,7 @@ BEGIN
 	FOR wanted IN SELECT * FROM (VALUES
 		('paxoskv_reader', 'paxoskv: reads and watches keys', '{}'::pg_catalog.name[],
 			'{paxos_get, paxos_get_bytea, paxos_get_row, paxos_get_many, paxos_range, paxos_prefix, paxos_sync, paxos_wait,
-				paxos_watch, paxos_watch_stream, paxos_ttl, paxos_history, paxos_as_of}'::pg_catalog.name[]),
+				paxos_watch, paxos_watch_stream, paxos_ttl, paxos_history, paxos_as_of, paxos_as_of_time}'::pg_catalog.name[]),
 		('paxoskv_writer', 'paxoskv: reads and writes keys, and uses leases', '{paxoskv_reader}',
 			'{paxos_put, paxos_put_bytea, paxos_batch, paxos_batch_json, paxos_insert, paxos_update, paxos_cas, paxos_cas_revision,
 				paxos_txn, paxos_delete, paxos_delete_prefix, paxos_delete_range, paxos_outcome, paxos_execute, paxos_lease,

@@ -434,6 +434,11 @@ static struct state_message full_state(void)
 	memset(m.details.idle_slot, 's', sizeof(m.details.idle_slot) - 1);
 	memset(m.details.replay_error, 'e', sizeof(m.details.replay_error) - 1);
 	m.details.reload_mark = UINT64_MAX - 2;
+	for (int kind = 0; kind < N_BACKLOG_KINDS; kind++)
+	{
+		m.details.cleanup[kind].lasted_ms = UINT64_MAX - (uint64_t) kind;
+		memset(m.details.cleanup[kind].partition, 'p' + kind, sizeof(m.details.cleanup[kind].partition) - 1);
+	}
 	for (uint32_t i = 0; i < STATE_LOGINS_MAX; i++)
 	{
 		struct login_result *login = &m.details.logins[i];

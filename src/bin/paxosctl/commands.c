@@ -138,7 +138,7 @@ const struct command commands[] = {
 	{"history", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
 	 READS | ONE(OPTION_PREFIX) | ONE(OPTION_FROM) | ONE(OPTION_TO), COMPLETE_KEYS,
 	 "list the versions of keys, and who wrote them",
-	 "The keys must have a history; see \"keep-history\". \"get --as-of\" reads them at a revision.",
+	 "The keys must have a history; see \"keep-history\". \"get --as-of\" reads their past values.",
 	 run_history},
 	{"delete", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
 	 WRITES | CONDITIONS | ONE(OPTION_PREFIX) | ONE(OPTION_FROM) | ONE(OPTION_TO), COMPLETE_KEYS,

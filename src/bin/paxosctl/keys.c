@@ -20,6 +20,14 @@
 
 /* ---------------------------------------------------------------- get */
 
+/* Whether --as-of is a time.  The server checks its syntax. */
+static bool is_as_of_time(const struct arguments *arguments)
+{
+	const char *as_of = arguments->option[OPTION_AS_OF];
+
+	return as_of != NULL && as_of[0] != '-' && strpbrk(as_of, "-:") != NULL;
+}
+
 static enum exit_status get_one(struct session *session, const struct arguments *arguments)
 {
 	const char *columns = arguments->option[OPTION_LONG] ? "*"
@@ -28,7 +36,9 @@ static enum exit_status get_one(struct session *session, const struct arguments 
 	const char *as_of = arguments->option[OPTION_AS_OF];
 	char *text =
 		format_text("SELECT %s FROM @%s, consistency => $3)", columns,
-					as_of != NULL ? "paxos_as_of($4::bigint, $1, partition => $2" : "paxos_get_row($1, $2");
+					is_as_of_time(arguments) ? "paxos_as_of_time($4::timestamptz, $1, partition => $2"
+					: as_of != NULL          ? "paxos_as_of($4::bigint, $1, partition => $2"
+											 : "paxos_get_row($1, $2");
 	struct statement get = {.query = {text,
 									  {arguments->words[0], partition_of(arguments),
 									   arguments->option[OPTION_CONSISTENCY], as_of},
@@ -87,13 +97,16 @@ static const char *range_columns(const struct arguments *arguments)
 	return arguments->option[OPTION_LONG] ? "*" : "key, value, revision";
 }
 
-/* The parameters are $1 prefix or first key, $2 limit, $3 partition, $4 consistency, $5 end and $6 revision. */
+/* The parameters are $1 prefix or first key, $2 limit, $3 partition, $4 consistency, $5 end and $6 revision or time. */
 static const char *range_call(const struct arguments *arguments)
 {
 	bool is_prefix = arguments->option[OPTION_PREFIX] != NULL;
 
 	if (arguments->option[OPTION_AS_OF] == NULL)
 		return is_prefix ? "paxos_prefix($1, $2::bigint, $3, $4)" : "paxos_range($1, $5, $2::bigint, $3, $4)";
+	if (is_as_of_time(arguments))
+		return is_prefix ? "paxos_as_of_time($6::timestamptz, NULL, $1, NULL, NULL, $3, $4) LIMIT $2::bigint"
+						 : "paxos_as_of_time($6::timestamptz, NULL, NULL, $1, $5, $3, $4) LIMIT $2::bigint";
 	return is_prefix ? "paxos_as_of($6::bigint, NULL, $1, NULL, NULL, $3, $4) LIMIT $2::bigint"
 					 : "paxos_as_of($6::bigint, NULL, NULL, $1, $5, $3, $4) LIMIT $2::bigint";
 }
@@ -150,7 +163,8 @@ enum exit_status run_get(struct session *session, const struct arguments *argume
 	}
 	if (arguments->option[OPTION_LIMIT] != NULL && !check_number(arguments->option[OPTION_LIMIT], "--limit"))
 		return EXIT_NOT_DONE;
-	if (arguments->option[OPTION_AS_OF] != NULL && !check_number(arguments->option[OPTION_AS_OF], "--as-of"))
+	if (arguments->option[OPTION_AS_OF] != NULL && !is_as_of_time(arguments) &&
+		!check_number(arguments->option[OPTION_AS_OF], "--as-of"))
 		return EXIT_NOT_DONE;
 	if (arguments->option[OPTION_BINARY] != NULL)
 		return get_binary(session, arguments);

@@ -10,8 +10,9 @@
  *   key/<lease>/<hash>             <length of partition>:<partition><key>: a key that goes with the lease
  *   number/<number>                <lease>: written with the lease, and again whenever a key is attached (K14)
  *   node/<id>                      <a clock of that node, ms>: the connections of that node are alive
- *   clock                          <ms>: the cluster's clock, while there are long leases or keys with a TTL
+ *   clock                          <ms>: the cluster's clock, while there are long leases, keys with a TTL or histories
  *   mark/<revision>                <ms>: all through that revision was written when the clock showed that
+ *   no-ttl                         "true" if no key has a TTL, or "" while that is checked; apply deletes it with the next TTL (K12)
  *   begun                          unused; releases up to 0.5.0 write it with the first lease
  *
  * A lease's number is the create_revision of its row; to keep it alive is to write the row again.  Its value never changes, so
@@ -35,6 +36,7 @@
 #define LEASES_PARTITION "paxoskv:leases"
 #define LEASES_BEGUN "begun"
 #define LEASES_CLOCK "clock"
+#define LEASES_NO_TTL "no-ttl"
 #define LEASE_NAME_LENGTH 33
 #define LEASE_INDEXED (UINT64_C(1) << 63)
 #define LEASE_LOCK_MAX 512

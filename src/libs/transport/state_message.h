@@ -85,6 +85,20 @@ struct configuration_report
 	struct restart_order order;
 };
 
+enum backlog_kind
+{
+	BACKLOG_EXPIRY,
+	BACKLOG_HISTORY,
+	N_BACKLOG_KINDS
+};
+
+/* K17: the cleanup for which writes have been waiting longest.  All zero if there is none. */
+struct backlog_report
+{
+	uint64_t lasted_ms;
+	char partition[48]; /* truncated if necessary */
+};
+
 /* For paxos_health().  All zero from version 0.5.0. */
 struct state_details
 {
@@ -95,6 +109,7 @@ struct state_details
 	uint64_t uptime_s;
 	uint32_t pending_restarts; /* how many of the compared settings await a restart */
 	struct configuration_report configuration;
+	struct backlog_report cleanup[N_BACKLOG_KINDS];
 
 	/* In physical mode. */
 	uint64_t wal_limit; /* how many bytes of WAL it would retain for other members */

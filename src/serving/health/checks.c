@@ -17,6 +17,7 @@
 #include "store/shared/settings.h"
 
 #define CERTIFICATE_WARNING_DAYS 30
+#define CLEANUP_BEHIND_MS 2000
 #define ROLLING_RESTART_S SECS_PER_HOUR
 #define CANNOT_VOTE (VITAL_LOG_FULL | VITAL_LOG_HANGS)
 #define CANNOT_SERVE                                                                                         \
@@ -122,6 +123,39 @@ static void check_commits(Checker *checker)
 			   psprintf("A write has been waiting for a quorum for over " UINT64_FORMAT " ms.",
 						health_patience_ms()),
 			   "Check the network, and the latency of each node's disk in paxoskv.stat_syncs.");
+}
+
+/* K17: all nodes that apply the log know of a backlog, so it is reported only once. */
+static void check_cleanup(Checker *checker, enum backlog_kind kind, const char *work, const char *remedy)
+{
+	const struct backlog_report *longest = NULL;
+
+	for (int i = 0; i < checker->evidence->n_nodes; i++)
+	{
+		const NodeEvidence *node = &checker->evidence->nodes[i];
+
+		if (node->answers && node->details.cleanup[kind].lasted_ms >=
+								 (longest != NULL ? longest->lasted_ms : CLEANUP_BEHIND_MS))
+			longest = &node->details.cleanup[kind];
+	}
+	if (longest != NULL)
+		report(checker, DEGRADED,
+			   psprintf("%s in partition \"%s\" has been behind for " UINT64_FORMAT
+						" s, and the writes that add to it are slowed down.",
+						work, longest->partition, longest->lasted_ms / 1000),
+			   remedy);
+}
+
+static void check_expired_keys(Checker *checker)
+{
+	check_cleanup(checker, BACKLOG_EXPIRY, "The expiry of keys",
+				  "Wait for it. If this recurs, write fewer keys with a TTL, or spread their TTLs.");
+}
+
+static void check_histories(Checker *checker)
+{
+	check_cleanup(checker, BACKLOG_HISTORY, "The trimming of a history",
+				  "Wait for it. If this recurs, write less, or keep the history for fewer keys.");
 }
 
 static void check_member(Checker *checker)
@@ -489,6 +523,8 @@ static const struct
 	{"slots", check_slots, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},
+	{"expiry", check_expired_keys, ONCE, IF_CURRENT},
+	{"history", check_histories, ONCE, IF_CURRENT},
 	{"successor", check_successor, ONCE, WITH_TERM},
 	{"version", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"replay", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},

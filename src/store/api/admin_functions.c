@@ -38,8 +38,8 @@ static const char *const ordinary_functions[] = {
 	"paxos_range", "paxos_prefix", "paxos_sync", "paxos_wait", "paxos_watch", "paxos_watch_stream",
 	"paxos_put_bytea", "paxos_batch", "paxos_batch_json", "paxos_insert", "paxos_update", "paxos_cas",
 	"paxos_cas_revision", "paxos_increment", "paxos_delete", "paxos_delete_prefix", "paxos_delete_range",
-	"paxos_outcome", "paxos_request_id", "paxos_ttl", "paxos_history", "paxos_as_of", "paxos_execute", "owns",
-	"read_definitions", "paxos_shard_addresses",
+	"paxos_outcome", "paxos_request_id", "paxos_ttl", "paxos_history", "paxos_as_of", "paxos_as_of_time",
+	"paxos_execute", "owns", "read_definitions", "paxos_shard_addresses",
 	/* leases and locks */
 	"paxos_lease", "paxos_lease_put", "paxos_keep_alive", "paxos_keep_alive_many", "paxos_end_lease",
 	"lease_of", "paxos_lock", "paxos_try_lock", "paxos_unlock",

@@ -1,5 +1,5 @@
 /*
- * history.c - paxos_history() and paxos_as_of(), which read the earlier versions of keys (K13).
+ * history.c - paxos_history(), paxos_as_of() and paxos_as_of_time(), which read the earlier versions of keys (K13).
  */
 #include "postgres.h"
 
@@ -15,13 +15,14 @@
 #include "pg_compat.h"
 #include "store/api/arguments.h"
 #include "store/api/result.h"
-#include "store/catalog/history_rows.h"
+#include "store/catalog/history_dates.h"
 #include "store/client/privileges.h"
 #include "store/shards/functions.h"
 #include "store/shared/clock.h"
 
 PG_FUNCTION_INFO_V1(paxos_history);
 PG_FUNCTION_INFO_V1(paxos_as_of);
+PG_FUNCTION_INFO_V1(paxos_as_of_time);
 
 #define HISTORY_COLUMNS 6
 /* PostgreSQL 17 no longer defines snapshot_too_old. */
@@ -33,8 +34,9 @@ typedef struct HistoryRead
 	KeyRange keys;
 	bool is_one_key;
 	ShardRead wanted;
-	uint64 revision; /* for paxos_as_of() */
-	void (*visit)(const KeyChange *change, void *read);
+	void (*give_rows)(struct HistoryRead *read, const KeptHistory *kept);
+	uint64 revision;     /* for paxos_as_of() */
+	HistoryDates *dates; /* for paxos_history() */
 	MemoryContext row_memory;
 	List *roles; /* of RoleNames, as they were needed */
 } HistoryRead;
@@ -93,14 +95,20 @@ static void give_change(const KeyChange *change, void *argument)
 		row_add_bytes_as_text(&row, change->after.value, change->after.value_length);
 	else
 		row_add_null(&row);
-	row_add(&row, TimestampTzGetDatum(change->changed_at_us - UNIX_EPOCH_US));
+	row_add(&row, TimestampTzGetDatum(history_date_of(read->dates, change->revision)));
 	row_add_text_or_null(&row, role);
 	row_put(read->fcinfo, &row);
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(read->row_memory);
 }
 
-/* ---------------------------------------------------------------- paxos_as_of() */
+static void give_changes(HistoryRead *read, const KeptHistory *kept)
+{
+	read->dates = history_dates_read(kept, &read->keys);
+	history_walk(&read->keys, give_change, read);
+}
+
+/* ---------------------------------------------------------------- paxos_as_of() and paxos_as_of_time() */
 
 pg_noreturn static void raise_gone(uint64 revision, uint64 floor)
 {
@@ -140,9 +148,57 @@ static void give_version(const KeyChange *change, void *argument)
 	MemoryContextReset(read->row_memory);
 }
 
-/* ---------------------------------------------------------------- both */
+/* Returns false, without any rows, if the history does not reach back to the revision.  Of one key, it can go further than its floor. */
+static bool give_versions(HistoryRead *read, const KeptHistory *kept)
+{
+	KeyChange change = {
+		.key = read->keys.start, .key_length = read->keys.start_length, .until = PG_UINT64_MAX};
+	bool is_covered = read->revision >= kept->floor;
 
-static void check_history(const HistoryRead *read)
+	if (!read->is_one_key)
+	{
+		if (is_covered)
+			history_walk(&read->keys, give_version, read);
+		return is_covered;
+	}
+	change.after = history_version_at(&read->keys, read->revision, is_covered ? NULL : &is_covered);
+	change.revision = change.after.revision;
+	if (!is_covered && (!change.after.exists || change.revision > read->revision))
+		return false;
+	give_version(&change, read);
+	return true;
+}
+
+static void give_as_of_revision(HistoryRead *read, const KeptHistory *kept)
+{
+	if (read->revision > shard_applied_revision())
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("revision %llu does not exist yet in this cluster",
+							   (unsigned long long) read->revision),
+						errhint("Pass a revision that a write, paxos_history() or paxos_sync() returned.")));
+	if (!give_versions(read, kept))
+		raise_gone(read->revision, kept->floor);
+}
+
+static void give_as_of_time(HistoryRead *read, const KeptHistory *kept)
+{
+	TimestampTz time = DatumGetTimestampTz(read->fcinfo->args[0].value);
+	const HistoryDates *dates = history_dates_read(kept, &read->keys);
+
+	read->revision = history_revision_at(dates, time);
+	if (!give_versions(read, kept))
+		ereport(ERROR, (errcode(ERRCODE_REVISION_GONE),
+						errmsg("the history of these keys does not reach back to %s",
+							   pstrdup(timestamptz_to_str(time))),
+						errdetail("The earliest time that can be read is %s.",
+								  timestamptz_to_str(history_date_of(dates, kept->floor))),
+						errhint("Read a later time, or restore a backup. To keep more, raise the limits with "
+								"paxos_keep_history().")));
+}
+
+/* ---------------------------------------------------------------- all of them */
+
+static const KeptHistory *check_history(const HistoryRead *read)
 {
 	const KeyRange *keys = &read->keys;
 	const KeptHistory *kept;
@@ -157,15 +213,7 @@ static void check_history(const HistoryRead *read)
 						errmsg("no history is kept for these keys"),
 						errdetail("They must all lie within one of the prefixes in paxoskv.histories."),
 						errhint("An administrator can begin a history with paxos_keep_history().")));
-	if (read->visit != give_version)
-		return;
-	if (read->revision < kept->floor)
-		raise_gone(read->revision, kept->floor);
-	if (read->revision > shard_applied_revision())
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("revision %llu does not exist yet in this cluster",
-							   (unsigned long long) read->revision),
-						errhint("Pass a revision that a write, paxos_history() or paxos_sync() returned.")));
+	return kept;
 }
 
 static bool read_here(void *argument)
@@ -181,8 +229,7 @@ static bool read_here(void *argument)
 	table = store_open_table("kv");
 	if ((is_here = shard_push_snapshot(&read->wanted)))
 	{
-		check_history(read);
-		history_walk(&read->keys, read->visit, read);
+		read->give_rows(read, check_history(read));
 		PopActiveSnapshot();
 	}
 	table_close(table, AccessShareLock);
@@ -231,7 +278,7 @@ static void read_history(HistoryRead *read, int first)
 Datum paxos_history(PG_FUNCTION_ARGS)
 {
 	InitMaterializedSRF(fcinfo, 0);
-	read_history(&(HistoryRead){.fcinfo = fcinfo, .visit = give_change}, 0);
+	read_history(&(HistoryRead){.fcinfo = fcinfo, .give_rows = give_changes}, 0);
 	PG_RETURN_NULL();
 }
 
@@ -243,7 +290,19 @@ Datum paxos_as_of(PG_FUNCTION_ARGS)
 						errhint("Pass a revision that a write, paxos_history() or paxos_sync() returned.")));
 	InitMaterializedSRF(fcinfo, 0);
 	sql_check_key_value(((ReturnSetInfo *) fcinfo->resultinfo)->setDesc);
-	read_history(
-		&(HistoryRead){.fcinfo = fcinfo, .revision = (uint64) PG_GETARG_INT64(0), .visit = give_version}, 1);
+	read_history(&(HistoryRead){.fcinfo = fcinfo,
+								.revision = (uint64) PG_GETARG_INT64(0),
+								.give_rows = give_as_of_revision},
+				 1);
+	PG_RETURN_NULL();
+}
+
+/* As an overload of paxos_as_of(), this would make every call with an untyped literal or parameter ambiguous. */
+Datum paxos_as_of_time(PG_FUNCTION_ARGS)
+{
+	sql_require_argument(fcinfo, 0, "moment");
+	InitMaterializedSRF(fcinfo, 0);
+	sql_check_key_value(((ReturnSetInfo *) fcinfo->resultinfo)->setDesc);
+	read_history(&(HistoryRead){.fcinfo = fcinfo, .give_rows = give_as_of_time}, 1);
 	PG_RETURN_NULL();
 }

@@ -39,7 +39,6 @@ PG_FUNCTION_INFO_V1(paxoskv_may_read_support);
 
 #define PRIVILEGES_FEATURE "privileges on keys"
 #define QUOTAS_FEATURE "quotas"
-#define HISTORY_FEATURE "the history of keys"
 #define GRANT_COLUMNS 5
 
 /* ---------------------------------------------------------------- commands */
@@ -80,19 +79,20 @@ static void begin_change(PolicyChange *change, const char *function)
 	(void) add(change, OPERATION_PUT, POLICY_VERSION_KEY, POLICY_VERSION);
 }
 
-/* The request ID is the last argument of all these functions. */
+/* The request ID is the last argument of all these functions.  "feature" is NULL if the change needs no updated views (V7). */
 static ClientResult submit_change(const PolicyChange *change, FunctionCallInfo fcinfo, const char *feature)
 {
 	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
 
 	require_known_operations(change->operations, change->n);
-	require_updated_extensions(feature);
+	if (feature != NULL)
+		require_updated_extensions(feature);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	if (shard_active_state() != NULL)
 	{
 		client_check_write_allowed();
 		return directory_change_policy(
-			&(Command){change->operations, change->n, request_id.data, request_id.length, NULL, 0},
+			&(Command){change->operations, change->n, request_id.data, request_id.length, NULL, 0, 0},
 			change->quota_partition);
 	}
 	return command_submit(change->operations, change->n, request_id.data, request_id.length);
@@ -403,7 +403,7 @@ Datum paxos_keep_history(PG_FUNCTION_ARGS)
 	if (PG_ARGISNULL(1))
 	{
 		(void) add(&change, OPERATION_DELETE, key, NULL);
-		PG_RETURN_INT64((int64) submit_change(&change, fcinfo, HISTORY_FEATURE).revision);
+		PG_RETURN_INT64((int64) submit_change(&change, fcinfo, NULL).revision);
 	}
 	sql_require_argument(fcinfo, 3, "max_bytes");
 	if (retention_ms < 1000 || retention_ms > (double) TTL_MS_MAX || PG_GETARG_INT64(3) < 1)
@@ -420,5 +420,5 @@ Datum paxos_keep_history(PG_FUNCTION_ARGS)
 			   psprintf(INT64_FORMAT " " INT64_FORMAT, (int64) retention_ms, PG_GETARG_INT64(3)));
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	check_new_history(partition, prefix);
-	PG_RETURN_INT64((int64) submit_change(&change, fcinfo, HISTORY_FEATURE).revision);
+	PG_RETURN_INT64((int64) submit_change(&change, fcinfo, NULL).revision);
 }

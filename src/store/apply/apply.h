@@ -172,7 +172,7 @@ extern int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState
 					  MemoryContext details_context);
 
 /* Puts and deletes keys outside of the log, as of the slot that has been applied. */
-extern void apply_own(ApplyState *state, const struct operation *operations, int n);
+extern void apply_own(ApplyState *state, const struct operation *operations, int n, int64 date_us);
 
 /* ---- apply/store_rows.c; all in a transaction with a snapshot */
 

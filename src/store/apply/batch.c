@@ -764,11 +764,10 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	return n_results;
 }
 
-void apply_own(ApplyState *state, const struct operation *operations, int n)
+void apply_own(ApplyState *state, const struct operation *operations, int n, int64 date_us)
 {
 	const ApplyEntry entry = {.slot = state->applied};
-	/* Without a time, two nodes that are recovered from the same state at the same moment still agree. */
-	const struct entry_header header = {0};
+	const struct entry_header header = {.origin_time_us = date_us};
 	Fold fold;
 
 	shards_load(state);

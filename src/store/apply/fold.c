@@ -17,7 +17,9 @@
 #include "store/apply/term.h"
 #include "base/bytes.h"
 #include "store/catalog/kv_scan.h"
+#include "libs/command/leases.h"
 #include "libs/command/shards.h"
+#include "store/shared/backlog_board.h"
 #include "store/shared/tid_cache.h"
 
 /* The hash table's entry; the row itself does not move. */
@@ -330,6 +332,41 @@ static void add_delete_event(Fold *fold, ApplyRow *row, uint64 revision)
 	MemoryContextDelete(memory);
 }
 
+/* K17: counts an expiry, or a write that sets a TTL, before it changes the row. */
+static void count_for_expiry(const struct operation *operation, const ApplyRow *row, uint64 revision,
+							 bool deletes)
+{
+	KeyRange partition = {
+		.partition = row->partition, .partition_length = row->partition_length, .start = ""};
+	uint32 name_bytes = row->partition_length + row->key_length;
+	uint64 since = operation->kind == OPERATION_EXPIRE ? get_u64((const uint8 *) operation->operand) : 0;
+
+	if (operation->kind != OPERATION_EXPIRE)
+		backlog_add(backlog_find(BACKLOG_EXPIRY, &partition),
+					cleanup_cost(name_bytes, operation->value_length), revision);
+	else if (since == EXPIRY_IS_BEHIND || since == EXPIRY_HAS_CAUGHT_UP)
+		backlog_announce_expiry(&partition, since == EXPIRY_IS_BEHIND);
+	else if (deletes)
+		backlog_remove(backlog_find(BACKLOG_EXPIRY, &partition), cleanup_cost(name_bytes, row->value_length));
+}
+
+static ApplyRow *load_no_ttl_row(Fold *fold)
+{
+	return fold_load_row(fold, &(struct operation){.partition = LEASES_PARTITION,
+												   .partition_length = strlen(LEASES_PARTITION),
+												   .key = LEASES_NO_TTL,
+												   .key_length = strlen(LEASES_NO_TTL)});
+}
+
+/* K12: a key has got a TTL.  The row can exist only from cluster version 7 on, so older nodes need not know of this. */
+static void delete_no_ttl_row(Fold *fold)
+{
+	ApplyRow *row = load_no_ttl_row(fold);
+
+	if (row->exists)
+		set_state(row, &(struct key_state){0});
+}
+
 /*
  * The dry run has refused any command that would fail here, and a coordinator commits no branch that would.  If a faulty shard
  * sends one anyway, every node skips that operation alike, since an error would stop them all.
@@ -350,9 +387,13 @@ struct operation_result fold_key(Fold *fold, const ApplyEntry *entry, const stru
 	failure = fold_evaluate(fold, row, operation, write, &state, &result);
 	if (failure == FAILURE_UNKNOWN_KIND)
 		fold_raise_unknown(entry, operation);
+	if (operation->ttl_ms != 0 || operation->kind == OPERATION_EXPIRE)
+		count_for_expiry(operation, row, write.revision, result.count > 0);
 	if (failure != FAILURE_NONE || !operation_type(operation)->writes ||
 		(operation->kind == OPERATION_EXPIRE && result.count == 0))
 		return result;
+	if (state.expiry.ttl_ms != 0)
+		delete_no_ttl_row(fold);
 	if (policy_is_in_use() && (row->exists || state.exists))
 		history_record_key(fold, entry, header, operation, row);
 	if (row->event_slot != write.revision)
@@ -380,7 +421,10 @@ void fold_import(Fold *fold, const ApplyEntry *entry, const struct operation *op
 		expiry_decode(operand + SHARD_IMPORT_BYTES, operation->operand_length - SHARD_IMPORT_BYTES);
 
 	if (expiry.ttl_ms != 0)
+	{
 		expiry.since = fold_revision(fold, entry);
+		delete_no_ttl_row(fold);
+	}
 	set_state(fold_find_row(fold, operation),
 			  &(struct key_state){.exists = operation->value_kind != VALUE_NONE,
 								  .revision = get_u64(operand),
@@ -439,6 +483,9 @@ int64 fold_clear(Fold *fold, const ApplyEntry *entry, const struct operation *op
 	large_delete_before_range(operation);
 	fold_write_rows(fold);
 	what = what_is_cleared(fold->state, operation);
+	/* If a later TTL loaded this row, the batch's snapshot would still show it. */
+	if (what != CLEAR_PARTITION)
+		(void) load_no_ttl_row(fold);
 	removed = store_clear(what, operation->partition, operation->partition_length, &sum);
 	fold->state->hash = state_hash_subtract(fold->state->hash, sum);
 	fold->state->rows -= removed;

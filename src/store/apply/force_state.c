@@ -110,7 +110,8 @@ static pg_noinline void recover_in_transaction(ApplyWorker *apply, const ApplyEn
 		give_up(apply, &state, *entry, why, result);
 	CommandCounterIncrement();
 	UpdateActiveSnapshotCommandId();
-	apply_own(&state, &count, 1);
+	/* Without a date, two nodes that are recovered from the same state at the same moment still agree. */
+	apply_own(&state, &count, 1, 0);
 	store_write_state(&state);
 	CommandCounterIncrement();
 	UpdateActiveSnapshotCommandId();

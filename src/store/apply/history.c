@@ -10,6 +10,7 @@
 #include "store/apply/deleted_keys.h"
 #include "store/apply/history.h"
 #include "store/apply/policy.h"
+#include "store/shared/backlog_board.h"
 
 static List *histories_of(const struct operation *operation)
 {
@@ -31,8 +32,7 @@ static void record(Fold *fold, const ApplyEntry *entry, const struct entry_heade
 
 	change.revision = fold_revision(fold, entry);
 	change.role_tag = header->role_tag;
-	/* The changes that a restore makes have no time. */
-	change.changed_at_us = header->origin_time_us != 0 ? header->origin_time_us : change.before.written_at_us;
+	change.changed_at_us = header->origin_time_us;
 	put = history_put_of_change(kept->keys.partition, kept->keys.partition_length, &change);
 	fold_add_row(fold, &put,
 				 (struct key_state){.exists = true,
@@ -42,8 +42,24 @@ static void record(Fold *fold, const ApplyEntry *entry, const struct entry_heade
 									.value_length = put.value_length,
 									.written_at_us = change.changed_at_us});
 	fold->state->history_bytes += (int64) put.key_length + put.value_length;
+	backlog_add(backlog_find(BACKLOG_HISTORY, &kept->keys), (int64) put.key_length + put.value_length,
+				change.revision);
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(memory);
+}
+
+/* K17: a trim begins with a put of its history's floor, which is followed by the deletes of records. */
+static void count_trim(const struct operation *operation, const ApplyRow *row)
+{
+	static Backlog *trimmed = NULL;
+	KeptHistory kept;
+
+	if (operation->kind == OPERATION_DELETE)
+		backlog_remove(trimmed, (int64) row->key_length + row->value_length);
+	if (operation->kind != OPERATION_PUT || row->key_length <= strlen(HISTORY_FLOOR))
+		return;
+	kept = history_of_floor(row->key, row->key_length, operation->value, operation->value_length);
+	trimmed = backlog_find(BACKLOG_HISTORY, &kept.keys);
 }
 
 void history_record_key(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
@@ -55,6 +71,8 @@ void history_record_key(Fold *fold, const ApplyEntry *entry, const struct entry_
 						.before = fold_state(row)};
 	ListCell *cell;
 
+	if (is_history_partition(row->partition, row->partition_length))
+		count_trim(operation, row);
 	foreach (cell, histories_of(operation))
 	{
 		const KeptHistory *kept = lfirst(cell);
@@ -106,7 +124,19 @@ static void delete_rows(Fold *fold, const ApplyEntry *entry, KeyRange rows)
 	delete.key_length = rows.start_length;
 	delete.value = rows.end;
 	delete.value_length = rows.end_length;
-	(void) fold_delete_range(fold, entry, &delete);
+	if (fold_delete_range(fold, entry, &delete).keys > 0)
+		backlog_forget_all();
+}
+
+void history_list_backlogs(void)
+{
+	List *histories = history_kept(NULL, NULL, CurrentMemoryContext);
+	int n = Min(list_length(histories), BACKLOGS_MAX);
+
+	for (int i = 0; i < n; i++)
+		backlog_set_history(i, &((KeptHistory *) list_nth(histories, i))->keys,
+							history_limits(list_nth(histories, i)).max_bytes);
+	backlog_count_histories(n);
 }
 
 void history_purge(Fold *fold, const ApplyEntry *entry, const struct operation *purge)

@@ -16,6 +16,8 @@ extern void history_record_range(Fold *fold, const ApplyEntry *entry, const stru
 /* Begins or removes a history if the operation changes its row in the policy. */
 extern void history_note_policy(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
 								const struct operation *operation);
+/* K17: gives each history its account.  This must follow every change of the policy. */
+extern void history_list_backlogs(void);
 /* Deletes the records of a range that has moved to another shard. */
 extern void history_purge(Fold *fold, const ApplyEntry *entry, const struct operation *purge);
 

@@ -7,6 +7,7 @@
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
+#include "store/apply/history.h"
 #include "store/apply/policy.h"
 #include "store/catalog/history_rows.h"
 #include "store/shared/shmem.h"
@@ -76,6 +77,7 @@ void policy_load(ApplyState *state)
 		(void) policy_read(POLICY_VERSION_KEY, &cache.changed_at);
 		(void) policy_read(POLICY_RESTRICTED, &cache.all_restricted_at);
 	}
+	history_list_backlogs();
 	state->policy_generation = cache.generation;
 	(void) pg_atomic_exchange_u32(&paxos_shared->policy.use,
 								  cache.is_in_use ? POLICY_PRESENT : POLICY_ABSENT);
@@ -86,6 +88,7 @@ void policy_note_change(ApplyState *state)
 	state->policy_generation = 0;
 	(void) pg_atomic_exchange_u32(&paxos_shared->policy.use, POLICY_PRESENT);
 	policy_invalidate();
+	history_list_backlogs();
 }
 
 bool policy_is_in_use(void)

@@ -22,6 +22,7 @@
 #include "store/catalog/store_tables.h"
 #include "store/engine/engine.h"
 #include "store/engine/table_support.h"
+#include "store/shared/backlog_board.h"
 #include "store/shared/expiry_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/watch.h"
@@ -339,6 +340,7 @@ void apply_begin(ApplyWorker *apply)
 	deleted_forget_all();
 	read_tables(apply);
 	expiry_board_invalidate();
+	backlog_forget_all();
 	wait_for_cluster(apply);
 	apply->stopped = false;
 	watch_wake_all();

@@ -17,6 +17,7 @@
 #include "store/shared/backup_board.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
+#include "store/shared/clock.h"
 
 typedef struct Key
 {
@@ -200,7 +201,8 @@ void takeover_state(ApplyState *state, const struct paxos_config *config, const 
 	state->applied = config->base.slot;
 	state->config = *config;
 	state->sessions.n = 0;
-	apply_own(state, (struct operation *) operations.data, operations.len / (int) sizeof(struct operation));
+	apply_own(state, (struct operation *) operations.data, operations.len / (int) sizeof(struct operation),
+			  GetCurrentTimestamp() + UNIX_EPOCH_US);
 	foreach_engine (engine, end_restore)
 		engine->end_restore();
 }

@@ -29,6 +29,7 @@
 #include "store/catalog/store_tables.h"
 #include "libs/log/log.h"
 #include "pg_compat.h"
+#include "store/shared/backlog_board.h"
 #include "store/shared/expiry_board.h"
 #include "store/shared/injection.h"
 #include "store/engine/engine.h"
@@ -162,6 +163,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		ErrorData *error = apply_take_error(context);
 
 		apply->log_place_noted = false;
+		backlog_forget_all();
 		if (engines_want_retry(error))
 			outcome = BATCH_REPEAT;
 		else

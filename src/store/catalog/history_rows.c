@@ -8,6 +8,7 @@
 
 #include "pg_compat.h"
 #include "store/catalog/history_rows.h"
+#include "store/catalog/policy_rows.h"
 
 #define ESCAPE '\1'
 #define ESCAPED '\2'
@@ -84,11 +85,31 @@ List *history_kept(const char *partition, Snapshot snapshot, MemoryContext memor
 
 		*kept = history_of_floor(scan.key, scan.key_length, kv_scan_value(&scan), scan.value_length);
 		kept->floor_revision = DatumGetUInt64(scan.columns[KV_REVISION - 1]);
+		kept->create_revision = DatumGetUInt64(scan.columns[KV_CREATE_REVISION - 1]);
+		kept->floor_date_us = kv_scan_state(&scan).written_at_us;
 		histories = lappend(histories, kept);
 		MemoryContextSwitchTo(caller);
 	}
 	kv_scan_end(&scan);
 	return histories;
+}
+
+/* A history is no larger than its partition's quota, so that rewriting keys cannot get around that. */
+HistoryLimits history_limits(const KeptHistory *kept)
+{
+	uint64 revision;
+	char *text = policy_read(history_name(POLICY_HISTORY, kept->keys.partition, kept->keys.start), &revision);
+	const char *quota = policy_read(policy_key(POLICY_QUOTA, kept->keys.partition), &revision);
+	int64 quota_bytes = quota != NULL ? usage_from_text(quota, (uint32) strlen(quota)).bytes : UNLIMITED;
+	HistoryLimits limits = {0};
+
+	if (text == NULL)
+		return limits;
+	limits.retention_ms = strtou64(text, &text, 10);
+	limits.max_bytes = strtoi64(text, NULL, 10);
+	if (quota_bytes != UNLIMITED)
+		limits.max_bytes = Min(limits.max_bytes, quota_bytes);
+	return limits;
 }
 
 bool history_narrow(const KeptHistory *kept, KeyRange *keys)
@@ -170,23 +191,38 @@ KeyRange history_records_range(const KeyRange *keys)
 	return rows_between(start->data, (uint32) start->len, end->data, (uint32) end->len);
 }
 
+static StringInfo record_name(const char *partition, uint32 partition_length, const char *key,
+							  uint32 key_length, uint64 revision)
+{
+	StringInfo name = escaped_name(partition, partition_length, key, key_length);
+
+	appendStringInfo(name, "%c%c%016llx", ESCAPE, ESCAPE, (unsigned long long) revision);
+	return name;
+}
+
+KeyRange history_records_after(const KeyRange *key, uint64 revision)
+{
+	StringInfo first =
+		record_name(key->partition, key->partition_length, key->start, key->start_length, revision + 1);
+	KeyRange records = history_records_range(key);
+
+	records.start = first->data;
+	records.start_length = (uint32) first->len;
+	return records;
+}
+
 struct operation history_put_of_change(const char *partition, uint32 partition_length,
 									   const KeyChange *change)
 {
-	StringInfo name = escaped_name(partition, partition_length, change->key, change->key_length);
+	StringInfo name =
+		record_name(partition, partition_length, change->key, change->key_length, change->revision);
 	struct key_state before = change->before.exists ? change->before : (struct key_state){.value = ""};
 	StringInfo value = makeStringInfo();
 
-	appendStringInfo(name, "%c%c%016llx", ESCAPE, ESCAPE, (unsigned long long) change->revision);
 	appendStringInfo(value, "%u %d " UINT64_FORMAT " " UINT64_FORMAT " " INT64_FORMAT " ", change->role_tag,
 					 change->is_expiry, before.revision, before.create_revision, before.written_at_us);
 	appendBinaryStringInfo(value, before.value, (int) before.value_length);
 	return history_operation(OPERATION_PUT, name->data, value->data);
-}
-
-uint32 history_key_bytes(uint32 name_length)
-{
-	return name_length - Min(name_length, SUFFIX_BYTES);
 }
 
 /* ---------------------------------------------------------------- walking */
@@ -221,7 +257,7 @@ static void read_next_record(Walk *walk)
 		return;
 	row = kv_scan_state(&walk->records);
 	resetStringInfo(&record->key);
-	for (uint32 i = walk->key_offset; i < history_key_bytes(walk->records.key_length);
+	for (uint32 i = walk->key_offset; i + SUFFIX_BYTES < walk->records.key_length;
 		 i += 1 + (walk->records.key[i] == ESCAPE))
 		appendStringInfoChar(&record->key, walk->records.key[i]);
 	resetStringInfo(&record->value);
@@ -275,24 +311,28 @@ static void walk_key(Walk *walk, const char *borrowed_key, uint32 key_length, st
 	pfree(key);
 }
 
+static void begin_walk(Walk *walk, const KeyRange *keys, const KeyRange *records)
+{
+	walk->key_offset = (uint32) escaped_name(keys->partition, keys->partition_length, "", 0)->len;
+	for (int i = 0; i < (int) lengthof(walk->buffers); i++)
+	{
+		initStringInfo(&walk->buffers[i].key);
+		initStringInfo(&walk->buffers[i].value);
+	}
+	kv_scan_begin(&walk->records, records, GetActiveSnapshot());
+	read_next_record(walk);
+}
+
 void history_walk(const KeyRange *keys, void (*visit)(const KeyChange *change, void *argument),
 				  void *argument)
 {
-	Walk walk = {.key_offset = (uint32) escaped_name(keys->partition, keys->partition_length, "", 0)->len,
-				 .visit = visit,
-				 .argument = argument};
+	Walk walk = {.visit = visit, .argument = argument};
 	KeyRange records = history_records_range(keys);
 	KvScan rows;
 	bool has_row;
 
-	for (int i = 0; i < (int) lengthof(walk.buffers); i++)
-	{
-		initStringInfo(&walk.buffers[i].key);
-		initStringInfo(&walk.buffers[i].value);
-	}
-	kv_scan_begin(&walk.records, &records, GetActiveSnapshot());
+	begin_walk(&walk, keys, &records);
 	kv_scan_begin(&rows, keys, GetActiveSnapshot());
-	read_next_record(&walk);
 	for (has_row = kv_scan_next(&rows); has_row || walk.next != NULL;)
 	{
 		const KeyChange *next = walk.next != NULL ? &walk.next->change : NULL;
@@ -308,4 +348,34 @@ void history_walk(const KeyRange *keys, void (*visit)(const KeyChange *change, v
 	}
 	kv_scan_end(&rows);
 	kv_scan_end(&walk.records);
+}
+
+struct key_state history_version_at(const KeyRange *key, uint64 revision, bool *has_earlier)
+{
+	KeyRange later = history_records_after(key, revision);
+	KeyRange earlier = history_records_range(key);
+	struct key_state version = {0};
+	Walk walk = {0};
+	KvScan scan;
+
+	if (has_earlier != NULL)
+	{
+		earlier.end = later.start;
+		earlier.end_length = later.start_length;
+		kv_scan_begin(&scan, &earlier, GetActiveSnapshot());
+		*has_earlier = kv_scan_next(&scan);
+		kv_scan_end(&scan);
+	}
+	begin_walk(&walk, key, &later);
+	kv_scan_end(&walk.records);
+	if (walk.next != NULL)
+		return walk.next->change.before;
+	kv_scan_begin(&scan, key, GetActiveSnapshot());
+	if (kv_scan_next(&scan))
+	{
+		version = kv_scan_state(&scan);
+		version.value = pnstrdup(version.value, version.value_length);
+	}
+	kv_scan_end(&scan);
+	return version;
 }

@@ -6,6 +6,7 @@
  *
  *	 floor/<length>/<partition>/<prefix>
  *		"<revision>": every later change of a key with this prefix has a record.  Apply records changes for as long as this row exists.
+ *		The row has the date of that revision, or a later one.  Retention counts from its create revision at the earliest.
  *	 <length>/<partition>/<key> 0x01 0x01 <revision in 16 hexadecimal digits>
  *		"<role tag> <1 if the key expired, else 0> <revision> <create revision> <written at> <value>": a *record* of the change at that
  *		revision.  The last four fields describe the key before the change, and the revisions are 0 if it did not exist.  The row's own time
@@ -34,8 +35,17 @@ typedef struct KeptHistory
 {
 	KeyRange keys; /* the partition and the start, which is the prefix, are zero-terminated */
 	uint64 floor;
-	uint64 floor_revision; /* of that row */
+	/* These are of the floor's row. */
+	uint64 floor_revision;
+	uint64 create_revision;
+	int64 floor_date_us;
 } KeptHistory;
+
+typedef struct HistoryLimits
+{
+	uint64 retention_ms;
+	int64 max_bytes;
+} HistoryLimits;
 
 /* Returns the key of a history's row; "kind" is POLICY_HISTORY or HISTORY_FLOOR. */
 extern char *history_name(const char *kind, const char *partition, const char *prefix);
@@ -47,6 +57,7 @@ extern bool history_is_floor(const struct operation *operation);
 
 /* Returns the KeptHistories of a partition, or of all for NULL.  Without a snapshot, this sees the latest state. */
 extern List *history_kept(const char *partition, Snapshot snapshot, MemoryContext memory);
+extern HistoryLimits history_limits(const KeptHistory *kept);
 /* Narrows a range to the history's keys.  Returns false if none are left. */
 extern bool history_narrow(const KeptHistory *kept, KeyRange *keys);
 /* Returns the history that has all these keys in the active snapshot, or NULL. */
@@ -55,6 +66,7 @@ extern const KeptHistory *history_covering(const KeyRange *keys);
 /* These return rows of HISTORY_PARTITION. */
 extern KeyRange history_floor_range(const KeptHistory *kept);
 extern KeyRange history_records_range(const KeyRange *keys);
+extern KeyRange history_records_after(const KeyRange *key, uint64 revision); /* of one key */
 /* Returns an operation on such a row, which points to the given strings.  The value is NULL except for a put. */
 extern struct operation history_operation(enum operation_kind kind, const char *key, const char *value);
 
@@ -78,11 +90,14 @@ typedef struct KeyChange
 /* Returns the put of a change's record. */
 extern struct operation history_put_of_change(const char *partition, uint32 partition_length,
 											  const KeyChange *change);
-/* Returns how many leading bytes of a record's name stand for its key. */
-extern uint32 history_key_bytes(uint32 name_length);
 
 /* Passes on the changes of the keys in the active snapshot, ordered by key and then by revision.  Each is valid only during its call. */
 extern void history_walk(const KeyRange *keys, void (*visit)(const KeyChange *change, void *argument),
 						 void *argument);
+/*
+ * Returns what the first change of one key after the revision has replaced, or else the key's row, in the active snapshot.  That is the
+ * version at the revision if the history reaches back so far, as it does if *has_earlier is set.  That pointer may be NULL.
+ */
+extern struct key_state history_version_at(const KeyRange *key, uint64 revision, bool *has_earlier);
 
 #endif /* PAXOSKV_CATALOG_HISTORY_ROWS_H */

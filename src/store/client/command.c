@@ -6,11 +6,13 @@
 #include "access/xact.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "pg_compat.h"
 #include "store/catalog/caller.h"
 #include "store/client/call_stats.h"
 #include "store/client/client.h"
@@ -25,9 +27,12 @@
 #include "libs/command/members.h"
 #include "libs/command/shards.h"
 #include "store/shared/arena.h"
+#include "store/shared/backlog_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/vitals.h"
 #include "store/shared/workers.h"
+
+#define CLEANUP_POLL_MS 5
 
 int statement_nesting = 0;
 bool statement_is_execute = false;
@@ -222,6 +227,8 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 {
 	int64 now_us = GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
 
+	if (submission->command.date_us != 0)
+		now_us = submission->command.date_us;
 	if (submission->fence != NULL)
 		fence_encode(bytes, (uint32) paxoskv_node_id, now_us, submission->fence);
 	else
@@ -429,6 +436,54 @@ static pg_noinline bool submit(const Submission *submission, uint32 size, uint64
 	return !is_stale;
 }
 
+/* K17: half of the time is kept for the command itself, whose outcome would otherwise be unknown. */
+static void wait_for_cleanup(const Command *command, uint64 deadline)
+{
+	enum backlog_kind kind;
+
+	while (!backlog_admits(&kind))
+	{
+		if (request_time_left(deadline) > paxoskv_commit_timeout / 2)
+		{
+			request_pause(CLEANUP_POLL_MS, compat_wait_event("PaxoskvCleanup"));
+			continue;
+		}
+		call_note_refusal(REFUSAL_TIMEOUT);
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+				 kind == BACKLOG_EXPIRY
+					 ? errmsg("keys with a TTL are being written faster than expired ones can be deleted")
+					 : errmsg("keys are being written faster than their history can be trimmed"),
+				 errdetail("The command has waited for half of paxoskv.commit_timeout. %s",
+						   client_explain_refusal(command->request_id_length > 0 ? REFUSED_ATTEMPT
+																				 : REFUSED_COMMAND)),
+				 errhint("Retry the call, or raise paxoskv.commit_timeout to wait longer.")));
+	}
+}
+
+/* As submit(), for a command that has joined the queue of a backlog. */
+static pg_noinline bool submit_in_turn(const Submission *submission, uint32 size, uint64 deadline,
+									   ClientResult *result)
+{
+	volatile bool is_done = false;
+
+	PG_ENSURE_ERROR_CLEANUP(backlog_leave, (Datum) 0);
+	{
+		wait_for_cleanup(&submission->command, deadline);
+		is_done = submit(submission, size, deadline, result);
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(backlog_leave, (Datum) 0);
+	backlog_leave(0, (Datum) 0);
+	return is_done;
+}
+
+/* The extension's own workers do not wait, because they do the cleanup, or finish what was admitted earlier. */
+static bool feeds_backlog(const Command *command)
+{
+	return (MyBgworkerEntry == NULL || strcmp(MyBgworkerEntry->bgw_library_name, "paxoskv") != 0) &&
+		   backlog_join(command->operations, command->n_operations);
+}
+
 static ClientResult run(Submission *submission)
 {
 	bool has_request_id = submission->command.request_id_length > 0;
@@ -457,7 +512,8 @@ static ClientResult run(Submission *submission)
 		if (deadline == 0)
 			deadline = request_deadline();
 		large_delete_wait(&submission->command, deadline);
-		if (submit(submission, size, deadline, &result))
+		if (feeds_backlog(&submission->command) ? submit_in_turn(submission, size, deadline, &result)
+												: submit(submission, size, deadline, &result))
 			break;
 	}
 	return result;
@@ -513,7 +569,8 @@ static ClientResult run_counted(Submission *submission, CallKind kind)
 static ClientResult submit_operations(CallKind kind, const struct operation *operations, uint32 n_operations,
 									  const char *request_id, uint32 request_id_length)
 {
-	Submission submission = {.command = {operations, n_operations, request_id, request_id_length, NULL, 0}};
+	Submission submission = {
+		.command = {operations, n_operations, request_id, request_id_length, NULL, 0, 0}};
 
 	return run_counted(&submission, kind);
 }
@@ -624,7 +681,7 @@ ClientResult command_submit_checked(const struct operation *operations, uint32 n
 									const char *request_id, uint32 request_id_length)
 {
 	Submission submission = {
-		.command = {operations, n_operations, request_id, request_id_length, operations, n_operations}};
+		.command = {operations, n_operations, request_id, request_id_length, operations, n_operations, 0}};
 
 	return run_counted(&submission, call_kind_of(operations, n_operations));
 }
@@ -702,7 +759,7 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 								   const char *request_id, const CommandWatch *watch, uint64 *slot)
 {
 	Submission submission = {
-		.command = {operations, n_operations, request_id, (uint32) strlen(request_id), NULL, 0}};
+		.command = {operations, n_operations, request_id, (uint32) strlen(request_id), NULL, 0, 0}};
 	bool has_request_id = submission.command.request_id_length > 0;
 	uint32 size = checked_size(&submission);
 	struct remembered remembered;
@@ -742,7 +799,8 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 bool client_is_remembered(const struct operation *operations, uint32 n_operations, const char *request_id,
 						  uint32 request_id_length, ClientResult *result)
 {
-	Submission submission = {.command = {operations, n_operations, request_id, request_id_length, NULL, 0}};
+	Submission submission = {
+		.command = {operations, n_operations, request_id, request_id_length, NULL, 0, 0}};
 
 	client_require_preloaded();
 	client_check_write_allowed();

@@ -9,6 +9,7 @@
 
 #include "store/consensus/consensus.h"
 #include "store/engine/engine.h"
+#include "store/shared/backlog_board.h"
 #include "store/shared/logins.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
@@ -116,6 +117,8 @@ struct state_details own_details(const ConsensusWorker *consensus)
 		(void) transport_connection_security(consensus->transport, (uint32) paxoskv_node_id, &security);
 	details.certificate_ends_at = security.certificate_ends_at;
 	shared_configuration_describe(consensus, &details.configuration);
+	for (int kind = 0; kind < N_BACKLOG_KINDS; kind++)
+		details.cleanup[kind] = backlog_board_report((enum backlog_kind) kind);
 	if (paxoskv_physical)
 	{
 		char *error = primary_read_replay_error();

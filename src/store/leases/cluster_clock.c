@@ -98,7 +98,7 @@ static uint32 change_marks(LeaseChange *change, const KnownLeases *known, bool h
 	return old.n - dropped + 1;
 }
 
-/* The clock begins when a long lease has been left alone, or keys have had a TTL, for a while.  It goes with the last of them. */
+/* The clock begins when a long lease has been left alone, or keys have had a TTL or a history, for a while.  It goes with the last of them. */
 static bool is_due(const KnownLeases *known, const struct lease_clock *clock, uint64 keys_for_ms)
 {
 	uint64 every_ms = TICK_EVERY * (uint64) paxoskv_election_timeout;

@@ -20,7 +20,7 @@ extern Marks cluster_clock_read(void);
 
 /*
  * Submits a tick if one is due.  The leader calls this in a turn in which it has seen all signs of life (lease_see()).  "keys_for_ms" says
- * for how long there may have been keys with a TTL, and is 0 if there are none.  Returns true, with the marks, if the tick took effect.
+ * for how long there may have been keys with a TTL or a history, and is 0 if there are none.  Returns true, with the marks, if the tick took effect.
  */
 extern bool cluster_clock_tick(KnownLeases *known, struct lease_clock *clock, uint64 keys_for_ms,
 							   Marks *marks);

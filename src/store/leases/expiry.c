@@ -3,31 +3,62 @@
  *
  * A key's TTL counts from a revision, and marks say how long ago a revision was written at least.  Every node takes its own marks, so a new
  * leader loses no time.  Those of the cluster's clock cover the time before this process started.
+ *
+ * A partition with more due keys than one command takes gets a *queue* of the buckets that have them.  Each queue has its own share of a
+ * command, and so have the keys that have just fallen due.  So no partition waits for the backlog of another (K17).
  */
 #include "postgres.h"
 
 #include "access/table.h"
 #include "access/tableam.h"
 #include "storage/bufmgr.h"
+#include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "base/bytes.h"
+#include "store/catalog/kv_lookup.h"
 #include "store/client/command.h"
+#include "store/client/members.h"
 #include "store/features/features.h"
 #include "store/leases/expiry.h"
+#include "store/leases/lease.h"
 #include "store/shards/state/state.h"
+#include "store/shared/backlog_board.h"
 #include "store/shared/clock.h"
 #include "store/shared/delete_board.h"
 #include "store/shared/expiry_board.h"
 
-/* These keep a command from delaying other writes, and a turn from delaying leases, by more than a few milliseconds. */
-#define KEYS_PER_COMMAND 1000
-#define PAGES_PER_TURN 1000
+/* This keeps a turn from delaying leases by more than some milliseconds. */
+#define PAGES_PER_TURN 4000
 /* A page with due keys is read again after this time, in case that they could not be deleted. */
 #define RETRY_MS 1000
+/* The time of a bucket whose due keys are all in queues. */
+#define QUEUED_MS (EXPIRY_NEVER - 1)
+#define SHARE_MIN 100
+/* Writes begin to wait when their partition has had a queue for this long. */
+#define BEHIND_MS 150
+/* A smaller table is simply read by each new leader. */
+#define LARGE_TABLE_PAGES 2000
+#define NO_TTL_VERSION 7
+#define NO_TTL_CHECK_MS 1000
+#define NO_TTL_RETRY_MS 60000
+/* A single node has no failover to prepare for, so a short-lived one is spared the new cluster version and the commands. */
+#define NO_TTL_ALONE_MS 600000
+
+typedef struct Queue
+{
+	char *partition;
+	char *key; /* any of its keys, to announce the backlog with */
+	uint64 since_ms;
+	bool is_announced;
+	int64 share; /* what it may still add to this turn's command */
+	uint32 next_bucket;
+	uint32 n_buckets;
+	bool has_bucket[EXPIRY_BUCKETS];
+} Queue;
 
 static struct
 {
@@ -36,11 +67,75 @@ static struct
 	uint32 capacity;
 	Marks cluster;
 	uint64 credited_ms; /* the own time that corresponds to the time of the cluster's marks */
-	Oid scanned_file;   /* of the table that the board describes; invalid if all pages must be read */
+	Oid noted_file;     /* of the table, if the board has all its pages with a TTL */
+	bool has_times;     /* the board's times are not too late */
 	uint32 next_bucket;
-	bool is_in_bucket;    /* still set in the next turn if an error has interrupted the reading */
+	bool is_in_bucket; /* still set in the next turn if an error has interrupted the reading */
+	uint32 open_bucket;
 	uint64 has_keys_from; /* own time, plus 1; 0 if no key has a TTL */
+	uint64 no_ttl_due_ms;
+	Queue *queues[BACKLOGS_MAX];
+	int n_queues;
 } expiry;
+
+/* ---------------------------------------------------------------- pages to read */
+
+static bool no_key_has_ttl(void)
+{
+	uint64 revision;
+	const char *value;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	value = lookup_text(LEASES_PARTITION, LEASES_NO_TTL, &revision);
+	PopActiveSnapshot();
+	return value != NULL && value[0] != '\0';
+}
+
+/*
+ * The board lacks the rows from before the server's start, or from before VACUUM FULL moved them to a new file.  A follower adds them
+ * only if that is cheap, and apply keeps the board complete from then on.
+ */
+static void note_all_pages(Relation table, bool leads)
+{
+	BlockNumber n_blocks;
+
+	if (table->rd_rel->relfilenode == expiry.noted_file)
+		return;
+	n_blocks = no_key_has_ttl() ? 0 : RelationGetNumberOfBlocks(table);
+	if (!leads && n_blocks >= LARGE_TABLE_PAGES)
+		return;
+	for (uint32 bucket = 0; bucket < Min(n_blocks, EXPIRY_BUCKETS); bucket++)
+		expiry_board_set(bucket, 0);
+	expiry.noted_file = table->rd_rel->relfilenode;
+}
+
+static bool is_alone(void)
+{
+	MembersView *view = palloc(sizeof(*view));
+
+	client_copy_members(view);
+	return view->config.n_members == 1;
+}
+
+/* A TTL from before the first command is on the board.  With a later one, apply deletes the row, and the second command fails. */
+static void record_no_ttl(void)
+{
+	LeaseChange begin = {0};
+	LeaseChange confirm = {0};
+	struct operation *put = lease_change_add(&confirm, OPERATION_PUT, LEASES_NO_TTL);
+
+	expiry.no_ttl_due_ms = clock_ms() + NO_TTL_RETRY_MS;
+	if ((is_alone() && expiry.own.time_ms < NO_TTL_ALONE_MS) || !try_cluster_version(NO_TTL_VERSION))
+		return;
+	lease_change_set_value(lease_change_add(&begin, OPERATION_PUT, LEASES_NO_TTL), "", 0);
+	lease_change_set_value(put, "true", strlen("true"));
+	lease_change_require(put, PRECONDITION_REVISION, lease_change_submit(&begin).revision);
+	for (uint32 bucket = 0; bucket < EXPIRY_BUCKETS; bucket++)
+		if (expiry_board_due(bucket) != EXPIRY_NEVER)
+			return;
+	if (expiry_marks_are_valid())
+		(void) lease_change_submit(&confirm);
+}
 
 /* ---------------------------------------------------------------- ages */
 
@@ -65,6 +160,7 @@ void expiry_mark(struct lease_mark now, bool leads)
 {
 	Marks *own = &expiry.own;
 	uint32 generation = expiry_board_generation();
+	Relation table;
 
 	own->time_ms = now.time_ms;
 	/* After a restore, the same revisions can stand for later writes.  The given revision may be from before that. */
@@ -72,7 +168,8 @@ void expiry_mark(struct lease_mark now, bool leads)
 	{
 		expiry.generation = generation;
 		own->n = expiry.cluster.n = 0;
-		expiry.scanned_file = InvalidOid;
+		expiry.noted_file = InvalidOid;
+		expiry.has_times = false;
 	}
 	else if (own->n == 0 || own->marks[own->n - 1].through < now.through)
 	{
@@ -81,14 +178,17 @@ void expiry_mark(struct lease_mark now, bool leads)
 		own->marks[own->n++] = now;
 	}
 	/* A follower may apply a write long after it was made, and then notes too late a time. */
-	if (!leads)
-		expiry.scanned_file = InvalidOid;
+	expiry.has_times &= leads;
+	if (leads || OidIsValid(expiry.noted_file) || (table = store_try_open_table("kv")) == NULL)
+		return;
+	note_all_pages(table, false);
+	table_close(table, AccessShareLock);
 }
 
 uint64 expiry_has_keys_for_ms(void)
 {
-	if (expiry.has_keys_from == 0 || !OidIsValid(expiry.scanned_file))
-		return !OidIsValid(expiry.scanned_file);
+	if (expiry.has_keys_from == 0 || !expiry.has_times)
+		return !expiry.has_times;
 	return expiry.own.time_ms + 2 - expiry.has_keys_from;
 }
 
@@ -101,21 +201,71 @@ void expiry_credit(Marks marks, bool are_new)
 		pfree(expiry.cluster.marks);
 	expiry.cluster = marks;
 	expiry.credited_ms = expiry.own.time_ms;
-	if (are_new)
-		expiry.scanned_file = InvalidOid;
+	expiry.has_times &= !are_new;
+}
+
+bool expiry_marks_are_valid(void)
+{
+	return expiry_board_generation() == expiry.generation;
+}
+
+uint64 expiry_age_ms(uint64 revision)
+{
+	const Marks *own = &expiry.own;
+	const Marks *cluster = &expiry.cluster;
+	uint64 by_own = lease_age_by_marks(own->marks, own->n, revision, own->time_ms);
+	uint64 by_cluster = lease_age_by_marks(cluster->marks, cluster->n, revision,
+										   cluster->time_ms + own->time_ms - expiry.credited_ms);
+
+	return Max(by_own, by_cluster);
 }
 
 /* Returns 0 if the TTL has run out. */
 static uint64 time_left_ms(struct key_expiry key)
 {
-	const Marks *own = &expiry.own;
-	const Marks *cluster = &expiry.cluster;
-	uint64 by_own = lease_age_by_marks(own->marks, own->n, key.since, own->time_ms);
-	uint64 by_cluster = lease_age_by_marks(cluster->marks, cluster->n, key.since,
-										   cluster->time_ms + own->time_ms - expiry.credited_ms);
+	uint64 age_ms = expiry_age_ms(key.since);
 	uint64 needed = lease_lifetime_ms(key.ttl_ms) + 1;
 
-	return needed - Min(needed, Max(by_own, by_cluster));
+	return needed - Min(needed, age_ms);
+}
+
+/* ---------------------------------------------------------------- queues */
+
+static Queue *find_queue(const text *partition)
+{
+	for (int i = 0; i < expiry.n_queues; i++)
+		if (compare_bytes(expiry.queues[i]->partition, (uint32) strlen(expiry.queues[i]->partition),
+						  VARDATA_ANY(partition), VARSIZE_ANY_EXHDR(partition)) == 0)
+			return expiry.queues[i];
+	return NULL;
+}
+
+static Queue *add_queue(const text *partition, const text *key)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+	Queue *queue = palloc0(sizeof(*queue));
+
+	queue->partition = text_to_cstring(partition);
+	queue->key = text_to_cstring(key);
+	queue->since_ms = clock_ms();
+	MemoryContextSwitchTo(caller);
+	return expiry.queues[expiry.n_queues++] = queue;
+}
+
+static void drop_queue(int position)
+{
+	Queue *queue = expiry.queues[position];
+
+	expiry.queues[position] = expiry.queues[--expiry.n_queues];
+	pfree(queue->partition);
+	pfree(queue->key);
+	pfree(queue);
+}
+
+static void set_queued(Queue *queue, uint32 bucket, bool is_queued)
+{
+	queue->n_buckets += (int) is_queued - (int) queue->has_bucket[bucket];
+	queue->has_bucket[bucket] = is_queued;
 }
 
 /* ---------------------------------------------------------------- reading pages */
@@ -131,37 +281,54 @@ typedef struct Search
 	struct shard_holdings shard;
 	uint64 now_ms;
 	uint32 n_pages;
+	int64 share; /* what the partitions without a queue may still add to the command */
 	struct operation *operations;
 	uint32 n;
 } Search;
 
-static const char *copy_column(TupleTableSlot *row, int column, uint32 *length)
-{
-	text *copy = DatumGetTextPCopy(row->tts_values[column - 1]);
-
-	*length = VARSIZE(copy) - VARHDRSZ;
-	return VARDATA(copy);
-}
-
 /* N1: a key that has left, or that an intent holds, would have the whole command refused.  One in the range of a large delete would undo its preparation (T10). */
-static void add_expiry(Search *search, uint64 since)
+static bool add_expiry(Search *search, const char *partition, const char *key, uint64 since)
 {
-	struct operation operation = {.kind = OPERATION_EXPIRE, .operand_length = EXPIRE_OPERAND_BYTES};
 	uint8 *operand = palloc(EXPIRE_OPERAND_BYTES);
-	struct shard_span span;
-	uint32 length;
+	struct operation operation = {.kind = OPERATION_EXPIRE,
+								  .partition = partition,
+								  .partition_length = (uint16) strlen(partition),
+								  .key = key,
+								  .key_length = (uint32) strlen(key),
+								  .operand = (const char *) operand,
+								  .operand_length = EXPIRE_OPERAND_BYTES};
+	struct shard_span span = shard_span_of_operation(&operation);
 
 	put_u64(operand, since);
-	operation.operand = (const char *) operand;
-	operation.partition = copy_column(search->row, KV_PARTITION, &length);
-	operation.partition_length = (uint16) length;
-	operation.key = copy_column(search->row, KV_KEY, &operation.key_length);
-	if (delete_board_conflicts(&operation))
-		return;
-	span = shard_span_of_operation(&operation);
-	if (!search->is_shard ||
-		(shard_owns(&search->shard, &span) && !shard_holds(&search->shard, &span, false)))
-		search->operations[search->n++] = operation;
+	if (delete_board_conflicts(&operation) ||
+		(search->is_shard &&
+		 (!shard_owns(&search->shard, &span) || shard_holds(&search->shard, &span, false))))
+		return false;
+	search->operations[search->n++] = operation;
+	return true;
+}
+
+/* Adds the due key in the slot to the command, or else its bucket to a queue.  Returns when its page has to be read again. */
+static uint64 take_key(Search *search, uint64 since)
+{
+	const Datum *columns = search->row->tts_values;
+	const text *partition = DatumGetTextPP(columns[KV_PARTITION - 1]);
+	const text *key = DatumGetTextPP(columns[KV_KEY - 1]);
+	Queue *queue = find_queue(partition);
+	int64 *share = queue != NULL ? &queue->share : &search->share;
+
+	if (*share > 0)
+	{
+		if (add_expiry(search, text_to_cstring(partition), text_to_cstring(key), since))
+			*share -= cleanup_cost(
+				VARSIZE_ANY_EXHDR(partition) + VARSIZE_ANY_EXHDR(key),
+				search->row->tts_isnull[KV_VALUE - 1] ? 0 : kv_text_length(columns[KV_VALUE - 1]));
+		return search->now_ms + RETRY_MS;
+	}
+	if (queue == NULL && expiry.n_queues == BACKLOGS_MAX)
+		return search->now_ms;
+	set_queued(queue != NULL ? queue : add_queue(partition, key), expiry.open_bucket, true);
+	return QUEUED_MS;
 }
 
 static void read_page(Search *search, BlockNumber block)
@@ -180,17 +347,15 @@ static void read_page(Search *search, BlockNumber block)
 	{
 		struct key_expiry key;
 		uint64 left_ms;
+		uint64 next_ms;
 
 		slot_getallattrs(search->row);
 		key = kv_expiry_of(search->row->tts_values[KV_HASH - 1]);
 		if (key.ttl_ms == 0)
 			continue;
-		if ((left_ms = time_left_ms(key)) == 0 && search->n < KEYS_PER_COMMAND)
-		{
-			add_expiry(search, key.since);
-			left_ms = RETRY_MS;
-		}
-		due_ms = Min(due_ms, search->now_ms + left_ms);
+		left_ms = time_left_ms(key);
+		next_ms = left_ms > 0 ? search->now_ms + left_ms : take_key(search, key.since);
+		due_ms = Min(due_ms, next_ms);
 	}
 	if (due_ms != EXPIRY_NEVER)
 		expiry_board_note(block, due_ms);
@@ -201,6 +366,9 @@ static void read_page(Search *search, BlockNumber block)
 static void read_bucket(Search *search, uint32 bucket)
 {
 	expiry.is_in_bucket = true;
+	expiry.open_bucket = bucket;
+	for (int i = 0; i < expiry.n_queues; i++)
+		set_queued(expiry.queues[i], bucket, false);
 	expiry_board_set(bucket, EXPIRY_NEVER);
 	for (uint64 block = bucket;
 		 block < search->n_blocks || block < (search->n_blocks = RelationGetNumberOfBlocks(search->table));
@@ -209,15 +377,34 @@ static void read_bucket(Search *search, uint32 bucket)
 	expiry.is_in_bucket = false;
 }
 
+static void read_queues(Search *search, int64 budget)
+{
+	int n = expiry.n_queues;
+
+	for (int i = 0; i < n; i++)
+		expiry.queues[i]->share = Max(budget / n, SHARE_MIN);
+	for (int i = 0; i < n; i++)
+	{
+		Queue *queue = expiry.queues[i];
+
+		search->n_pages = 0;
+		while (queue->share > 0 && queue->n_buckets > 0 && search->n_pages < (uint32) (PAGES_PER_TURN / n))
+			if (queue->has_bucket[queue->next_bucket])
+				read_bucket(search, queue->next_bucket);
+			else
+				queue->next_bucket = (queue->next_bucket + 1) % EXPIRY_BUCKETS;
+	}
+}
+
 /* Returns whether it has stopped before the last due bucket. */
 static bool read_due_buckets(Search *search)
 {
 	bool has_keys = false;
 	int n_left = EXPIRY_BUCKETS;
 
-	if (expiry.is_in_bucket)
-		expiry_board_set(expiry.next_bucket, 0);
-	for (; n_left > 0 && search->n < KEYS_PER_COMMAND && search->n_pages < PAGES_PER_TURN; n_left--)
+	for (search->n_pages = 0; n_left > 0 && search->n_pages < PAGES_PER_TURN &&
+							  (search->share > 0 || expiry.n_queues < BACKLOGS_MAX);
+		 n_left--)
 	{
 		if (expiry_board_due(expiry.next_bucket) <= search->now_ms)
 			read_bucket(search, expiry.next_bucket);
@@ -230,44 +417,72 @@ static bool read_due_buckets(Search *search)
 	return n_left > 0;
 }
 
-/* VACUUM FULL moves the rows to other pages, in a new file. */
+/* K17: tells all nodes which partitions are behind, and drops the queues that are empty. */
+static void announce_queues(Search *search)
+{
+	for (int i = expiry.n_queues - 1; i >= 0; i--)
+	{
+		Queue *queue = expiry.queues[i];
+
+		queue->is_announced |= queue->n_buckets > 0 && search->now_ms >= queue->since_ms + BEHIND_MS;
+		if (queue->is_announced)
+			(void) add_expiry(search, pstrdup(queue->partition), pstrdup(queue->key),
+							  queue->n_buckets > 0 ? EXPIRY_IS_BEHIND : EXPIRY_HAS_CAUGHT_UP);
+		if (queue->n_buckets == 0)
+			drop_queue(i);
+	}
+}
+
 static void begin_search(Search *search)
 {
 	const ShardState *state = shards_use() != SHARDS_ABSENT ? shard_state() : NULL;
 
-	if (search->table->rd_rel->relfilenode != expiry.scanned_file)
-		for (uint32 bucket = 0, n = Min(RelationGetNumberOfBlocks(search->table), EXPIRY_BUCKETS); bucket < n;
-			 bucket++)
+	note_all_pages(search->table, true);
+	for (uint32 bucket = 0; bucket < EXPIRY_BUCKETS && !expiry.has_times; bucket++)
+		if (expiry_board_due(bucket) != EXPIRY_NEVER)
 			expiry_board_set(bucket, 0);
-	expiry.scanned_file = search->table->rd_rel->relfilenode;
+	expiry.has_times = true;
+	if (expiry.is_in_bucket)
+		expiry_board_set(expiry.open_bucket, 0);
 	InitDirtySnapshot(search->dirty);
 	search->row = table_slot_create(search->table, NULL);
-	search->operations = palloc(KEYS_PER_COMMAND * sizeof(struct operation));
+	search->operations =
+		palloc((2 * search->share + BACKLOGS_MAX * (SHARE_MIN + 1)) * sizeof(struct operation));
 	if (!(search->is_shard = state != NULL))
 		return;
 	search->shard = shard_holdings_of(state);
 	shard_intents_read(&search->shard, NULL, PG_UINT64_MAX);
 }
 
-bool expiry_delete_keys(void)
+bool expiry_delete_keys(int64 budget)
 {
-	Search search = {.now_ms = clock_ms()};
+	Search search = {.now_ms = clock_ms(), .share = budget};
+	bool checks_no_ttl = search.now_ms >= expiry.no_ttl_due_ms;
 	bool has_more;
 
-	if ((OidIsValid(expiry.scanned_file) && expiry.has_keys_from == 0 && !expiry_board_is_in_use()) ||
+	if ((expiry_has_keys_for_ms() == 0 && !expiry_board_is_in_use() && !checks_no_ttl) ||
 		(search.table = store_try_open_table("kv")) == NULL)
 		return false;
 	PushActiveSnapshot(GetLatestSnapshot()); /* for keys that are stored out of line */
 	begin_search(&search);
+	read_queues(&search, budget);
 	has_more = read_due_buckets(&search);
+	announce_queues(&search);
+	if (checks_no_ttl)
+		expiry.no_ttl_due_ms = search.now_ms + NO_TTL_CHECK_MS;
+	checks_no_ttl = checks_no_ttl && expiry.has_keys_from == 0 &&
+					RelationGetNumberOfBlocks(search.table) >= LARGE_TABLE_PAGES && !no_key_has_ttl();
 	ExecDropSingleTupleTableSlot(search.row);
 	if (search.scan != NULL)
 		table_endscan(search.scan);
 	PopActiveSnapshot();
 	table_close(search.table, AccessShareLock);
-	if (search.n == 0 || expiry_board_generation() != expiry.generation)
-		return has_more;
-	require_known_operations(search.operations, 1);
-	(void) command_submit_here(&(Command){.operations = search.operations, .n_operations = search.n});
-	return has_more;
+	if (checks_no_ttl)
+		record_no_ttl();
+	if (search.n > 0 && expiry_marks_are_valid())
+	{
+		require_known_operations(search.operations, 1);
+		(void) command_submit_here(&(Command){.operations = search.operations, .n_operations = search.n});
+	}
+	return has_more || expiry.n_queues > 0;
 }

@@ -15,7 +15,11 @@ extern void expiry_mark(struct lease_mark now, bool leads);
 extern uint64 expiry_has_keys_for_ms(void);
 /* Takes the cluster's marks after a tick of this turn.  "are_new" says that another leader had ticked last. */
 extern void expiry_credit(Marks marks, bool are_new);
-/* Submits at most one command that deletes expired keys.  Returns whether more pages are waiting to be read. */
-extern bool expiry_delete_keys(void);
+/* Submits a command that deletes expired keys, up to twice the budget of cleanup_cost().  Returns whether it has more to do. */
+extern bool expiry_delete_keys(int64 budget);
+/* Whether the marks belong to the present state, which a restore may have replaced during this turn. */
+extern bool expiry_marks_are_valid(void);
+/* Returns how long ago the revision was written at least. */
+extern uint64 expiry_age_ms(uint64 revision);
 
 #endif /* PAXOSKV_LEASES_EXPIRY_H */

@@ -14,6 +14,8 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "utils/snapmgr.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "base/log_limit.h"
@@ -46,6 +48,15 @@
 /* So many leases are ended in one command, and none more once it has so many bytes: the last one may add 2.5 MB. */
 #define BATCH 100
 #define BATCH_BYTES (1u << 20)
+/* K1: the clock takes a step this often, also while the keeper waits. */
+#define PULSE_MS (LEASE_STEP_MAX_MS / 4)
+/*
+ * K17: how many small rows a command of cleanup may delete.  The least delays other writes by a few milliseconds.  If these make the turns
+ * long, cleanup keeps its rate by deleting more in each.
+ */
+#define CLEANUP_ROWS_MIN 1000
+#define CLEANUP_ROWS_MAX 10000
+#define CLEANUP_ROWS_PER_MS 20
 
 typedef struct LeaseWorker
 {
@@ -61,12 +72,40 @@ typedef struct LeaseWorker
 	uint64 sampled_ms;
 	uint64 sampled_slot; /* the applied slot at that time */
 	uint64 old_slot;     /* the sample before that one */
+	uint64 turn_took_ms; /* the last one, without the pause that followed */
 	bool leads;          /* in this turn, with a majority */
 	bool has_holders;
 	bool has_long; /* in this turn, where it leads */
 	bool has_more; /* to end than one command does */
 	struct log_limit errors;
 } LeaseWorker;
+
+/* ---------------------------------------------------------------- time */
+
+/* The clock as it has gone on since the last turn began.  A timer advances it, so a long turn differs from a pause of the process. */
+static struct
+{
+	TimeoutId timer;
+	struct lease_clock clock;
+	bool leads;
+} pulse;
+
+static void handle_pulse(void)
+{
+	lease_turn(&pulse.clock, clock_ms(),
+			   pulse.leads && pg_atomic_read_u32(&paxos_shared->admission) != ADMIT_NO_QUORUM);
+}
+
+static void advance_clock(LeaseWorker *worker)
+{
+	disable_timeout(pulse.timer, false);
+	pulse.clock.tick_revision = worker->clock.tick_revision;
+	pulse.clock.ticked_ms = worker->clock.ticked_ms;
+	lease_turn(&pulse.clock, clock_ms(), worker->leads);
+	worker->clock = pulse.clock;
+	pulse.leads = worker->leads;
+	enable_timeout_every(pulse.timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), PULSE_MS), PULSE_MS);
+}
 
 /* ---------------------------------------------------------------- connections of this node */
 
@@ -233,7 +272,7 @@ static int find_ended(LeaseWorker *worker, const struct shard_holdings *intents,
 	int n = 0;
 
 	worker->leads = leads();
-	lease_turn(&worker->clock, clock_ms(), worker->leads);
+	advance_clock(worker);
 	worker->has_long = false;
 	if (!worker->leads && !worker->known.may_have_own)
 		return 0;
@@ -297,8 +336,10 @@ static void tick(LeaseWorker *worker)
 {
 	bool was_foreign = worker->known.tick.revision != worker->clock.tick_revision;
 	uint64 keys_for_ms = expiry_has_keys_for_ms();
+	uint64 histories_for_ms = history_is_kept_for_ms();
 	Marks marks;
 
+	keys_for_ms = Max(keys_for_ms, histories_for_ms);
 	if ((worker->has_long || worker->known.tick.revision != 0 || keys_for_ms > 0) &&
 		cluster_clock_tick(&worker->known, &worker->clock, keys_for_ms, &marks))
 		expiry_credit(marks, was_foreign);
@@ -308,6 +349,8 @@ static void do_turn(void *state)
 {
 	LeaseWorker *worker = state;
 	uint64 applied = client_applied_revision(); /* K1: before the turn reads the clock */
+	int64 budget =
+		Min(Max(CLEANUP_ROWS_PER_MS * (int64) worker->turn_took_ms, CLEANUP_ROWS_MIN), CLEANUP_ROWS_MAX);
 
 	worker->has_more = false;
 	worker_begin_transaction("maintaining leases");
@@ -319,8 +362,8 @@ static void do_turn(void *state)
 	{
 		tick(worker);
 		raise_cluster_version_after_upgrade();
-		worker->has_more |= expiry_delete_keys();
-		worker->has_more |= history_trim();
+		worker->has_more |= expiry_delete_keys(budget);
+		worker->has_more |= history_trim(budget);
 	}
 	worker_end_transaction();
 }
@@ -361,7 +404,8 @@ static void wait_for_database(Datum argument)
 
 static bool is_busy(const LeaseWorker *worker)
 {
-	return hash_get_num_entries(worker->known.leases) > 0 || expiry_board_is_in_use();
+	return hash_get_num_entries(worker->known.leases) > 0 || expiry_board_is_in_use() ||
+		   (worker->leads && history_is_kept());
 }
 
 /* A cancel is for statements.  In a turn it ends what is under way, as lock_timeout does, and here nothing. */
@@ -395,6 +439,7 @@ static long take_turn(void *state, bool has_new_settings)
 	end_cut_off(worker);
 	sweep_holds(worker);
 	try_turn(worker);
+	worker->turn_took_ms = clock_ms() - begun_ms;
 	/* On a node that is cut off, each of the two waits for an election timeout, and K8 has no room for both. */
 	end_cut_off(worker);
 	/* The engines share this process, so that they need no worker slot of their own. */
@@ -415,6 +460,7 @@ void paxoskv_lease_main(Datum arg)
 	command_retry_limit_ms = 2 * BUSY_MS;
 	worker.start_ms = boot_clock_ms();
 	worker.start_slot = pg_atomic_read_u64(&paxos_shared->chosen_slot);
+	pulse.timer = RegisterTimeout(USER_TIMEOUT, handle_pulse);
 	known_create(&worker.known);
 	lease_keeper_announce();
 	worker_loop(take_turn, &worker);

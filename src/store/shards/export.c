@@ -60,7 +60,8 @@ typedef struct Export
 	struct shard_move move;
 	uint64 revision; /* of the snapshot */
 	uint64 n_changes;
-	Marks clock; /* read when it is first needed */
+	List *changed; /* the KeyRanges of the keys that send_changes() has found */
+	Marks clock;   /* read when it is first needed */
 	/* the command that is being filled */
 	struct operation operations[COMMAND_ROWS];
 	uint32 n;
@@ -189,9 +190,14 @@ static bool send_changes(Export *export, Relation table)
 	for (uint32 i = 0; i < n; i++)
 	{
 		ShardKeyValue row = {.key = keys[i].key};
+		KeyRange *changed;
 
 		if (i > 0 && shard_text_compare(keys[i - 1].key, row.key) == 0)
 			continue;
+		changed = palloc(sizeof(*changed));
+		*changed =
+			key_range_of_key(copied.partition.data, copied.partition.length, row.key.data, row.key.length);
+		export->changed = lappend(export->changed, changed);
 		(void) shard_look_up(&lookup, copied.partition, row.key, &row);
 		if (!has_room(export, (uint64) row.key.length + row.value.length, COMMAND_ROWS))
 			send_command(export);
@@ -262,7 +268,7 @@ static void add_page(Export *export)
 
 /* ---------------------------------------------------------------- history */
 
-static void send_history_rows(Export *export, KeyRange rows, uint64 after_revision)
+static void send_history_rows(Export *export, KeyRange rows)
 {
 	KvScan scan;
 
@@ -271,8 +277,6 @@ static void send_history_rows(Export *export, KeyRange rows, uint64 after_revisi
 	{
 		ShardKeyValue row;
 
-		if (DatumGetUInt64(scan.columns[KV_REVISION - 1]) <= after_revision)
-			continue;
 		if (!has_room(export, (uint64) scan.key_length + scan.value_length, COMMAND_ROWS))
 			send_command(export);
 		row = shard_row_of_scan(&scan);
@@ -287,6 +291,7 @@ static void send_history_rows(Export *export, KeyRange rows, uint64 after_revisi
 /* K13: the floor comes first, because its import stops a trim that the destination had begun before the move. */
 static void send_history(Export *export, uint64 after_revision)
 {
+	bool has_history = false;
 	ListCell *cell;
 
 	foreach (cell, history_kept(shard_text_copy(export->move.span.partition), GetActiveSnapshot(),
@@ -297,9 +302,14 @@ static void send_history(Export *export, uint64 after_revision)
 
 		if (!history_narrow(kept, &keys))
 			continue;
-		send_history_rows(export, history_floor_range(kept), 0);
-		send_history_rows(export, history_records_range(&keys), after_revision);
+		send_history_rows(export, history_floor_range(kept));
+		if (after_revision == 0)
+			send_history_rows(export, history_records_range(&keys));
+		has_history = true;
 	}
+	if (has_history && after_revision != 0)
+		foreach (cell, export->changed)
+			send_history_rows(export, history_records_after(lfirst(cell), after_revision));
 	send_command(export);
 }
 
@@ -321,7 +331,7 @@ static enum shard_verdict export_snapshot(Export *export, Relation table)
 	struct shard_move own = shard_move_decode(shard_row_read(SHARD_MOVE, GetActiveSnapshot()).value);
 	enum shard_move_state state = own.number == export->move.number ? own.state : MOVE_NONE;
 	struct shard_writer *fields = &export->reply->fields;
-	/* Records never change, so they are all sent with the last page, and later steps add the new ones. */
+	/* Records never change, so they are all sent with the last page, and later steps add those of the changed keys. */
 	uint64 history_through = export->move.is_complete ? export->move.through : 0;
 	struct shard_writer page;
 	bool have_ids_expired;

@@ -357,23 +357,42 @@ static void note_floor(Histories *histories, const struct operation *import)
 	}
 }
 
-/* K13: the source has recorded nothing for a history that it does not know yet, so that one begins with the range as it was exported. */
-static bool import_missing_floors(Side *here, const Histories *histories, uint64 revision)
+static bool lacks_floor(const Histories *histories, const KeptHistory *kept)
 {
-	struct operation *operations =
-		palloc((list_length(histories->without_floor) + ADVANCE_OPERATIONS) * sizeof(*operations));
-	uint8 operand[SHARD_IMPORT_BYTES] = {0};
+	ListCell *cell;
+
+	foreach (cell, histories->without_floor)
+		if (strcmp(((KeptHistory *) lfirst(cell))->keys.start, kept->keys.start) == 0)
+			return true;
+	return false;
+}
+
+/*
+ * K13: gives the floors a new create revision, from which the retention counts, because this shard's marks say nothing about the source's
+ * revisions.  The source has recorded nothing for a history that it does not know yet, so that one begins with the range as it was exported.
+ */
+static bool renew_floors(Side *here, const Histories *histories, uint64 exported)
+{
+	List *all = read_histories(&here->move.span).without_floor;
+	struct operation *operations = palloc((list_length(all) + ADVANCE_OPERATIONS) * sizeof(*operations));
+	uint64 applied = client_applied_revision();
 	ListCell *cell;
 	uint32 n = 0;
 
-	put_u64(operand, revision);
-	put_u64(operand + 8, revision);
-	foreach (cell, histories->without_floor)
+	foreach (cell, all)
 	{
-		operations[n] = history_operation(OPERATION_IMPORT, history_floor_range(lfirst(cell)).start,
-										  psprintf(UINT64_FORMAT, revision));
+		const KeptHistory *kept = lfirst(cell);
+		bool begins = lacks_floor(histories, kept);
+		uint8 *operand = palloc(SHARD_IMPORT_BYTES);
+
+		put_u64(operand, Max(applied, exported));
+		put_u64(operand + 8, applied);
+		put_u64(operand + 16,
+				(uint64) (begins ? GetCurrentTimestamp() + UNIX_EPOCH_US : kept->floor_date_us));
+		operations[n] = history_operation(OPERATION_IMPORT, history_floor_range(kept).start,
+										  psprintf(UINT64_FORMAT, begins ? exported : kept->floor));
 		operations[n].operand = (const char *) operand;
-		operations[n++].operand_length = sizeof(operand);
+		operations[n++].operand_length = SHARD_IMPORT_BYTES;
 	}
 	return n == 0 || advance(here, &here->move, operations, n).verdict == SHARD_DONE;
 }
@@ -399,7 +418,7 @@ static bool import(Side *here, ShardExport *export, Histories *histories, bool t
 	operations = decode_imports(export->page, &n);
 	if (takes_over)
 	{
-		if (!import_missing_floors(here, histories, export->move.through))
+		if (!renew_floors(here, histories, export->move.through))
 			return false;
 		export->move.state = MOVE_TAKEN_OVER;
 		operations[n++] = shard_row_require(POLICY_VERSION_KEY, histories->policy_revision);

@@ -13,6 +13,7 @@
 #include "store/shared/arena.h"
 #include "store/shared/lease_holds.h"
 #include "store/shared/primary_board.h"
+#include "store/shared/backlog_board.h"
 #include "store/shared/delete_board.h"
 #include "store/shared/expiry_board.h"
 #include "store/shared/settings.h"
@@ -37,6 +38,7 @@ static void *waiters_memory;
 static void *tid_cache_memory;
 static void *absent_memory;
 static void *expiry_memory;
+static void *backlog_memory;
 
 StaticAssertDecl(sizeof(uint8) * FORMATION_BLOB_MAX <= 4096, "a configuration fits PaxosShared.config");
 
@@ -62,6 +64,7 @@ static Size shared_size(void)
 	size = add_size(size, tid_cache_shmem_size());
 	size = add_size(size, absent_shmem_size());
 	size = add_size(size, expiry_board_shmem_size());
+	size = add_size(size, backlog_board_shmem_size());
 	size = add_size(size, FEED_BYTES);
 	return add_size(size, watch_shmem_size());
 }
@@ -95,6 +98,8 @@ static void locate_parts(void)
 	p += absent_shmem_size();
 	expiry_memory = p;
 	p += expiry_board_shmem_size();
+	backlog_memory = p;
+	p += backlog_board_shmem_size();
 	feed_bytes = (uint8 *) p;
 }
 
@@ -208,6 +213,7 @@ void shmem_startup(void)
 	tid_cache_attach(tid_cache_memory, !found);
 	absent_attach(absent_memory, !found);
 	expiry_board_attach(expiry_memory, !found);
+	backlog_board_attach(backlog_memory, !found);
 	metrics_attach(&paxos_shared->metrics, !found);
 	lease_holds_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[3].lock);
 	primary_board_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[4].lock);

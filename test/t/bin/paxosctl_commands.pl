@@ -65,6 +65,8 @@ like(out('history', @in_config, '-At', 'h/a'), qr{^h/a\|\d+\|put\|first\|.*\nh/a
 is(out('get', @in_config, '--as-of', $earlier, 'h/a'), "first\n", 'get --as-of');
 like(out('get', @in_config, '-At', '--as-of', $earlier, '--prefix', 'h/', '--limit', 1), qr{^h/a\|first\|\d+\n\z}, '... of a prefix');
 is(out('get', @in_config, '--as-of', $earlier, '--from', 'h/b', '--to', 'h/c', '--count-only'), "1\n", '... and of a range');
+is(out('get', @in_config, '--as-of', '2999-01-01 12:00+02', 'h/a'), "second\n", '... and of a time');
+is(out('get', @in_config, '--as-of', '2999-01-01', '--prefix', 'h/', '--count-only'), "2\n", '... also for a prefix');
 out('drop-history', @in_config, 'h/');
 is(out('histories', '-At'), '', 'drop-history');
 out('clear', 'config');

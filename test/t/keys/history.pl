@@ -8,6 +8,7 @@ use PaxosKV::Ctl;
 use PaxosKV::Shards;
 use PostgreSQL::Test::Utils;
 use Test::More;
+use Time::HiRes qw(time);
 
 my $store = PaxosKV::Shards->new(shards => 2, nodes => { a => 3 }, join => 0);
 my $cluster = $store->shard('a');
@@ -68,6 +69,36 @@ subtest 'a history is trimmed after a write that was slow to commit' => sub {
 	$alone->stop(1);
 };
 
+subtest 'wrong clocks' => sub {
+	my $alone = PaxosKV::Cluster->new(nodes => 1, faults => [1]);
+	my $year = 365 * 86400;
+	my $stored = "SELECT count(*) FROM paxoskv.kv WHERE partition = 'paxoskv:history' AND key LIKE '_/%s/%%'";
+	$alone->query(1, "SELECT paxos_keep_history('', '30 days', 'dated'), paxos_put('k', 1, 'dated')");
+	my $between = $alone->query(1, 'SELECT now()');
+	$alone->query(1, "SELECT paxos_put('k', 2, 'dated')");
+
+	$alone->fault(1, "clock $year");
+	$alone->query(1, "SELECT count(paxos_put('k', i, 'dated')) FROM generate_series(3, 7) AS i");
+	$alone->query(1, "SELECT paxos_keep_history('', '1 day', 'keeper'), paxos_keep_history('', '1 s', 'brief'), paxos_put('k', 1, ttl => '1 s', partition => 'keeper')");
+	$alone->comes_to_show(1, sprintf($stored, 'keeper') . " AND written_at > '$between'::timestamptz + '300 days'", 2, 'the fake clock reaches the keeper');
+	$alone->query(1, "SELECT paxos_put('k', 1, 'brief')");
+	$alone->fault(1, "clock -$year");
+	$alone->query(1, "SELECT paxos_put('k', 8, 'dated')");
+	$alone->fault(1);
+	$alone->comes_to_show(1, sprintf($stored, 'brief'), 0, 'a record from the future is trimmed on time');
+	is($alone->query(1, sprintf $stored, 'dated'), 8, 'neither a clock that is ahead nor one that is behind erases a history');
+
+	$alone->query(1, "SELECT paxos_put('k', 9, 'dated')");
+	my $versions = "paxos_history('k', partition => 'dated')";
+	is($alone->query(1, "SELECT string_agg(value, '' ORDER BY changed_at), bool_and(changed_at BETWEEN now() - interval '1 hour' AND now()) FROM $versions"),
+		'123456789|t', 'the dates rise with the revisions, and are about right');
+	is($alone->query(1, "SELECT string_agg((SELECT value FROM paxos_as_of_time(changed_at, 'k', partition => 'dated')), '') FROM $versions"),
+		'123456789', 'each version can be read as of its date');
+	is($alone->query(1, "SELECT value FROM paxos_as_of_time('$between', prefix => '', partition => 'dated')"), 1, '... and as of a time before the next');
+	is($alone->query(1, "SELECT count(*) FROM paxos_as_of_time(now() + '2 years', prefix => '', partition => 'brief')"), 1, 'a trimmed history can be read too');
+	$alone->stop(1);
+};
+
 subtest 'copies' => sub {
 	$cluster->resume($late);
 	$cluster->wait_until_equal;
@@ -77,10 +108,13 @@ subtest 'copies' => sub {
 
 	my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
 	my $copy = PaxosKV::Cluster->new(nodes => 1);
+	$cluster->query($id, "SELECT paxos_keep_history('leased/', '1 day'), paxos_lease_put(paxos_lease('1 hour'), 'leased/k', 1)");
+	my $saved = $cluster->query($id, 'SELECT now()');
 	is((PaxosKV::Ctl->new($cluster, $id)->run('backup', '--fast', $file))[0], 0, 'a backup');
 	is((PaxosKV::Ctl->new($copy)->run('restore', $file))[0], 0, 'its restore');
 	$copy->query(1, "SELECT paxos_delete('a', 'kept')");
 	is($copy->query(1, $changes), $expected =~ s/, b/, a delete, b/r, '... has the history, and continues it');
+	is($copy->query(1, "SELECT kind FROM paxos_history('leased/k') WHERE changed_at > '$saved'"), 'delete', '... and dates the end of a lease at the restore');
 	$copy->stop(1);
 };
 
@@ -97,9 +131,21 @@ subtest 'moves between shards' => sub {
 		$expected .= ", c put $to";
 		is($store->query($_, $changes), $expected, "after a move to $to, shard $_ reads the whole history") for qw(a b);
 		is($store->query($from, "SET datestyle = 'SQL, DMY'; $as_of AS r WHERE written_at > now() - interval '1 hour'"), 1, '... and an old revision');
+		is($store->query($from, "SET datestyle = 'SQL, DMY'; SELECT value FROM paxos_as_of_time(now(), 'c', partition => 'kept')"), $to, '... and a time');
 		$store->wait_until_settled;
 		is($store->query($from, 'SELECT FROM paxos_sync(); ' . sprintf $bytes, 'kept'), 0, '... and the source has none of it');
 	}
+
+	# Shard b has had the revision of this record for longer than the retention.
+	my $records = "SELECT count(*) FROM paxos_history(prefix => '', partition => 'young') WHERE role IS NOT NULL";
+	$store->query('a', "SELECT paxos_keep_history('', '4 s', 'young')");
+	$store->query('b', "SELECT count(paxos_put('k', i, 'busy')) FROM generate_series(1, 500) AS i; SELECT paxos_put('k', 0, ttl => '5 s', partition => 'busy')");
+	$cluster->wait_for('that time to pass', sub { $store->query('b', "SELECT paxos_get('k', 'busy')") eq '' });
+	my $begun = time;
+	$store->query('a', "SELECT paxos_put('k', 1, 'young'); SELECT paxos_move_range('b', 'young')");
+	$cluster->wait_for('the trim', sub { $store->query('b', $records) == 0 });
+	cmp_ok(time - $begun, '>=', 4, 'a record is trimmed in its new shard, but not early');
+
 	$store->query('b', "SELECT paxos_keep_history('', NULL, 'kept')");
 	is($store->query($_, "SELECT FROM paxos_sync(); SELECT count(*) FROM paxoskv.histories WHERE partition = 'kept'"), 0, "shard $_ removes it") for qw(a b);
 	$cluster->wait_until_equal;

@@ -53,6 +53,7 @@ $cluster->wait_for('the request', sub { $cluster->query($cluster->primary, 'SELE
 $cluster->is_everywhere('SELECT node_id, wanted, state FROM paxoskv.changes', '9|t|absent', '... but show a change that was requested');
 $cluster->change('SELECT paxos_remove_node(9)');
 is(on_standby("SELECT value FROM paxos_as_of($first, 'h/k')"), 'one', 'a standby reads an earlier version');
+is(on_standby("SELECT value FROM paxos_as_of_time(now(), 'h/k')"), 'two', '... also as of a time');
 is(on_standby("SELECT value FROM paxos_as_of($first + 1000000, 'h/k')"), '55000', '... but leaves a revision that it lacks to the primary');
 is(on_standby("SELECT paxos_sync() >= $token"), 't', '... tells which revision it has');
 is(on_standby("SELECT value FROM paxos_watch(NULL, 'h/') WHERE kind = 'put'"), 'two', '... lists keys for a watch');

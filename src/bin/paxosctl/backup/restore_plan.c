@@ -46,7 +46,9 @@ static enum visit advance(void *context, uint64_t revision, const struct paxos_e
 	{
 		if (header.origin_time_us > target->time_us)
 			return VISIT_STOP;
-		target->plan->time_us = header.origin_time_us;
+		/* A command that trims a history has the date of the changes that it deletes. */
+		if (header.origin_time_us > target->plan->time_us)
+			target->plan->time_us = header.origin_time_us;
 	}
 	target->plan->revision = revision;
 	target->plan->log_bytes += entry->length;
