@@ -1,4 +1,4 @@
-"""retry.py KEY VALUE NODE...: writes a key exactly once, retrying on one node after another."""
+"""retry.py KEY VALUE NODE...: writes a key exactly once with the driver alone, retrying on one node after another."""
 
 import sys
 import time
@@ -21,7 +21,7 @@ def put(nodes: list[str], key: str, value: str) -> int:
             attempt += 1
             if error.sqlstate not in RETRYABLE or attempt == 30:
                 # An earlier attempt may have been applied: ask paxos_outcome().
-                raise RuntimeError(f"request {request_id} has failed") from error
+                raise RuntimeError(f"gave up on request {request_id}") from error
             time.sleep(0.3)
 
 
