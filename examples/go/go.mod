@@ -8,4 +8,7 @@ require (
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	golang.org/x/text v0.41.0 // indirect
+	local.invalid/paxoskv/repo.git/clients/go v0.0.0
 )
+
+replace local.invalid/paxoskv/repo.git/clients/go => ../../clients/go

@@ -1,31 +1,50 @@
-// Watch NODE...: keeps a copy of the keys under flags/, and prints it after each call.
+// Watch NODE...: keeps a copy of the keys under flags/, and prints it after each change.
+//
+// JDBC returns no row of a SELECT before the last, so the stream is read through COPY.
+import java.nio.charset.StandardCharsets;
 import java.sql.*;
 import java.util.*;
+import org.postgresql.PGConnection;
 
 public class Watch {
+    // COPY takes no parameters.  Hexadecimal keys and values spare us its escape sequences.
+    static final String WATCH = "COPY (SELECT kind, revision, encode(convert_to(key, 'UTF8'), 'hex'), encode(convert_to(value, 'UTF8'), 'hex'), seen"
+            + " FROM paxos_watch_stream(%s, ARRAY['flags/'], '5 s')) TO STDOUT";
+    static final String NULL = "\\N";
+    static final Map<String, String> flags = new TreeMap<>();
+    static Long after = null;
+
+    static String text(String hex) {
+        return new String(HexFormat.of().parseHex(hex), StandardCharsets.UTF_8);
+    }
+
+    static void watch(Connection node) throws SQLException {
+        node.setNetworkTimeout(Runnable::run, 10_000); // A live server sends a row at least every 5 s.
+        var stream = node.unwrap(PGConnection.class).getCopyAPI().copyOut(String.format(WATCH, after));
+        for (byte[] line; (line = stream.readFromCopy()) != null; ) {
+            String[] row = new String(line, StandardCharsets.UTF_8).strip().split("\t");
+            switch (row[0]) {
+                case "clear" -> flags.clear();
+                case "put" -> flags.put(text(row[2]), text(row[3]));
+                case "delete" -> flags.remove(text(row[2]));
+            }
+            after = row[4].equals(NULL) ? null : Long.valueOf(row[4]);
+            // Other rows are in the middle of a listing or a revision.
+            boolean isConsistent = after != null && (row[1].equals(NULL) || after >= Long.parseLong(row[1]));
+            if (isConsistent && !row[0].equals("idle")) System.out.println(flags);
+        }
+    }
+
     public static void main(String[] urls) throws InterruptedException {
-        Map<String, String> flags = new TreeMap<>();
-        Long after = null;
+        DriverManager.setLoginTimeout(3);
         for (int i = 0; ; i = (i + 1) % urls.length) {
-            try (var node = DriverManager.getConnection(urls[i], System.getenv("PGUSER"), System.getenv("PGPASSWORD"));
-                 var watch = node.prepareStatement("SELECT kind, key, value, seen FROM paxos_watch(?, 'flags/')")) {
-                node.setNetworkTimeout(Runnable::run, 40_000);
-                while (true) {
-                    watch.setObject(1, after, Types.BIGINT);
-                    for (ResultSet row = watch.executeQuery(); row.next(); ) {
-                        switch (row.getString("kind")) {
-                            case "clear": flags.clear(); break;
-                            case "put": flags.put(row.getString("key"), row.getString("value")); break;
-                            case "delete": flags.remove(row.getString("key")); break;
-                        }
-                        after = row.getObject("seen", Long.class);
-                    }
-                    System.out.println(flags);
-                }
+            try (var node = DriverManager.getConnection(urls[i], System.getenv("PGUSER"), System.getenv("PGPASSWORD"))) {
+                watch(node);
             } catch (SQLException error) {
                 System.err.println(error.getMessage());
-                Thread.sleep(100);
+                if ("22023".equals(error.getSQLState())) after = null;
             }
+            Thread.sleep(100);
         }
     }
 }

@@ -44,7 +44,13 @@ need_python()
 	python3 -c 'import ensurepip, venv' 2>/dev/null || { skip "python3 has no module venv (Debian: python3-venv)"; return; }
 	once "$1" "$folder/requirements.txt" -- get_python "$1" "$folder"
 }
-need_node() { have node && have npm && once node-postgres "$here"/node-postgres/package*.json -- get_node; }
+# The library of clients/node is copied each time, because it changes with the clone.
+need_node()
+{
+	local library=$cache/node-postgres/node_modules/paxoskv
+	have node && have npm && once node-postgres "$here"/node-postgres/package*.json -- get_node &&
+		mkdir -p "$library" && (cd "$top" && cp -r --parents package.json clients/node "$library/")
+}
 need_jdbc() { have java && have javac && have mvn && once jdbc "$here/jdbc/pom.xml" -- get_jdbc; }
 need_go()
 {

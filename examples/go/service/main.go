@@ -3,40 +3,37 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"errors"
+	"log"
 	"os"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	paxoskv "local.invalid/paxoskv/repo.git/clients/go"
 )
 
-// register registers the service, and returns when the registration is lost.
-func register(ctx context.Context, key, address, url string) error {
-	node, err := pgx.Connect(ctx, url)
+// register returns when the registration is lost.
+func register(ctx context.Context, client *paxoskv.Client, key, address string) error {
+	lease, err := client.Lease(ctx, 10*time.Second)
 	if err != nil {
 		return err
 	}
-	defer node.Close(ctx)
-	if _, err = node.Exec(ctx, "SELECT paxos_lease_put(paxos_lease(), $1, $2::text)", key, address); err != nil {
+	defer lease.Release()
+	if _, err := lease.Put(ctx, key, address, "default"); err != nil {
 		return err
 	}
-	for {
-		// A local read contacts no other node.
-		var registered bool
-		check := "SELECT coalesce(paxos_get($1, consistency => 'local') = $2, false)"
-		if err := node.QueryRow(ctx, check, key, address).Scan(&registered); err != nil || !registered {
-			return err
-		}
-		time.Sleep(time.Second)
-	}
+	<-lease.Context().Done()
+	return errors.New("the lease is lost")
 }
 
 func main() {
-	name, address, nodes := os.Args[1], os.Args[2], os.Args[3:]
-	for i := 0; ; i++ {
-		if err := register(context.Background(), "services/api/"+name, address, nodes[i%len(nodes)]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-		}
-		time.Sleep(100 * time.Millisecond)
+	name, address := os.Args[1], os.Args[2]
+	client, err := paxoskv.New(os.Args[3:], paxoskv.Options{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	for {
+		log.Print(register(context.Background(), client, "services/api/"+name, address))
+		time.Sleep(time.Second)
 	}
 }

@@ -6,97 +6,67 @@ package main
 import (
 	"context"
 	"fmt"
+	"log"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	paxoskv "local.invalid/paxoskv/repo.git/clients/go"
 )
-
-type job struct {
-	key, task string
-	token     int64
-}
-
-// take locks the first free job.  It returns nil if there is none.
-func take(ctx context.Context, node *pgx.Conn) (*job, error) {
-	rows, _ := node.Query(ctx, "SELECT key FROM paxos_prefix('jobs/', 100)")
-	keys, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil {
-		return nil, err
-	}
-	for _, key := range keys {
-		var token *int64
-		var task *string
-		if err := node.QueryRow(ctx, "SELECT paxos_try_lock($1)", key).Scan(&token); err != nil {
-			return nil, err
-		}
-		if token == nil {
-			continue
-		}
-		if err := node.QueryRow(ctx, "SELECT paxos_get($1)", key).Scan(&task); err != nil {
-			return nil, err
-		}
-		if task != nil {
-			return &job{key, *task, *token}, nil
-		}
-		// The previous holder has finished it.
-		if _, err := node.Exec(ctx, "SELECT paxos_unlock($1)", key); err != nil {
-			return nil, err
-		}
-	}
-	return nil, nil
-}
-
-// finish stores the result.  It returns false, and writes nothing, if another worker has taken over the job.
-func finish(ctx context.Context, node *pgx.Conn, j *job, result string) (done bool, err error) {
-	check := []map[string]any{{"lock": j.key, "token": j.token}, {"key": j.key, "exists": true}}
-	change := []map[string]any{{"op": "delete", "key": j.key},
-		{"op": "put", "key": "results/" + strings.TrimPrefix(j.key, "jobs/"), "value": result}}
-	txn := "SELECT (paxos_txn($1, $2, '[]') -> 'succeeded')::boolean"
-	if err = node.QueryRow(ctx, txn, check, change).Scan(&done); err == nil {
-		_, err = node.Exec(ctx, "SELECT paxos_unlock($1)", j.key)
-	}
-	return
-}
 
 func work(name, task string) string {
 	time.Sleep(200 * time.Millisecond)
 	return task + " by " + name
 }
 
-func doJobs(ctx context.Context, name, url string) error {
-	node, err := pgx.Connect(ctx, url)
+func do(ctx context.Context, client *paxoskv.Client, name, job string, lock *paxoskv.Lease) error {
+	defer lock.Release()
+	tasks, err := paxoskv.Read(ctx, client, pgx.RowTo[string], "SELECT value FROM paxos_get_row($1)", job)
+	if err != nil || len(tasks) == 0 { // The previous holder may have finished it.
+		return err
+	}
+	fmt.Println(name, "has", job)
+	// This writes nothing if another worker has taken over the job.
+	check := []map[string]any{{"lock": job, "token": lock.Token}, {"key": job, "exists": true}}
+	change := []map[string]any{{"op": "delete", "key": job},
+		{"op": "put", "key": "results/" + strings.TrimPrefix(job, "jobs/"), "value": work(name, tasks[0])}}
+	txn := "SELECT (paxos_txn($1, $2, '[]', $3) -> 'succeeded')::boolean"
+	done, err := paxoskv.Write[bool](ctx, client, txn, check, change)
+	if err == nil {
+		fmt.Println(name, map[bool]string{true: "has done", false: "was too late for"}[done], job)
+	}
+	return err
+}
+
+// doNext does the first free job, or pauses if there is none.
+func doNext(ctx context.Context, client *paxoskv.Client, name string) error {
+	jobs, err := paxoskv.Read(ctx, client, pgx.RowTo[string], "SELECT key FROM paxos_prefix('jobs/', 100)")
 	if err != nil {
 		return err
 	}
-	defer node.Close(ctx)
-	var seen *int64
-	for {
-		job, err := take(ctx, node)
-		if err == nil && job == nil {
-			// Wait for new jobs, but only briefly: no event announces that a crashed worker's job is free.
-			err = node.QueryRow(ctx, "SELECT max(seen) FROM paxos_watch($1, 'jobs/', '1 s')", seen).Scan(&seen)
-		}
+	for _, job := range jobs {
+		lock, err := client.TryLock(ctx, job, 10*time.Second)
 		if err != nil {
 			return err
 		}
-		if job == nil {
-			continue
+		if lock != nil {
+			return do(ctx, client, name, job, lock)
 		}
-		fmt.Println(name, "has", job.key)
-		done, err := finish(ctx, node, job, work(name, job.task))
-		if err != nil {
-			return err
-		}
-		fmt.Println(name, map[bool]string{true: "has done", false: "was too late for"}[done], job.key)
 	}
+	time.Sleep(500 * time.Millisecond) // A watch would not announce that a crashed worker's job is free.
+	return nil
 }
 
 func main() {
-	name, nodes := os.Args[1], os.Args[2:]
-	for i := 0; ; i++ {
-		fmt.Fprintln(os.Stderr, doJobs(context.Background(), name, nodes[i%len(nodes)]))
-		time.Sleep(100 * time.Millisecond)
+	name := os.Args[1]
+	client, err := paxoskv.New(os.Args[2:], paxoskv.Options{})
+	if err != nil {
+		log.Fatal(err)
 	}
+	defer client.Close()
+	for err == nil {
+		err = doNext(context.Background(), client, name)
+	}
+	log.Fatal(err)
 }

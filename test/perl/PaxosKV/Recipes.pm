@@ -3,7 +3,7 @@ package PaxosKV::Recipes;
 # Runs the recipe programs of examples/ against a PaxosKV::Cluster.
 #
 #   my $recipes = PaxosKV::Recipes->new($cluster);               # undef: a language or its driver can't be had
-#   my $run = $recipes->start('go', 'leader', 2, 'bob');         # connects to node 2 first
+#   my $run = $recipes->start('go', 'elect', 2, 'bob');         # connects to node 2 first
 #   output($run) =~ /^bob leads/m;                               # what it has printed up to now
 #   kill_program($run);                                          # kill -9
 #   $recipes->kill_node(2);                                      # ... of a whole server
@@ -20,10 +20,12 @@ our @EXPORT_OK = qw(output kill_program);
 my $drivers = "$ENV{TESTDIR}/drivers";
 my @runs;
 
+sub are_available { return !grep { -r "$drivers/$_/missing" || !-d "$drivers/$_" } qw(psycopg pgx node-postgres); }
+
 sub new
 {
 	my ($class, $cluster) = @_;
-	return if grep { -r "$drivers/$_/missing" || !-d "$drivers/$_" } qw(psycopg pgx);
+	return if !are_available();
 	return bless { cluster => $cluster, killed => {} }, $class;
 }
 
@@ -32,19 +34,37 @@ sub run_command
 	my ($self, $name, @command) = @_;
 	my $run = { name => $name, out => '', err => '' };
 	local $ENV{PYTHONPATH} = "$drivers/psycopg/packages";
+	local $ENV{NODE_PATH} = "$drivers/node-postgres/node_modules";
 	$run->{handle} = IPC::Run::start(\@command, '<', \undef, '>', \$run->{out}, '2>', \$run->{err});
 	push @runs, $run;
 	return $run;
 }
 
-# In "python" or "go"; it is called by its first argument.
+# In "python", "go" or "node"; it is called by its first argument.
 sub start
 {
 	my ($self, $language, $recipe, $node, @arguments) = @_;
 	my @ids = $self->{cluster}->ids;
-	my @nodes = map { $self->{cluster}->node($ids[ ($node - 1 + $_) % @ids ])->connstr('postgres') } 0 .. $#ids;
-	my @program = $language eq 'go' ? "$drivers/pgx/$recipe" : ('/usr/bin/python3', program("python/$recipe.py"));
-	return $self->run_command($arguments[0], @program, @arguments, @nodes);
+	my @nodes = map { socket_url($self->{cluster}->node($ids[ ($node - 1 + $_) % @ids ])) } 0 .. $#ids;
+	my %command = (
+		python => [ '/usr/bin/python3', program("python/$recipe.py") ],
+		go => ["$drivers/pgx/$recipe"],
+		node => [ 'node', program("node/$recipe.js") ]);
+	return $self->run_command($arguments[0], @{ $command{$language} }, @arguments, @nodes);
+}
+
+# The URL with which the superuser connects to a PaxosKV::Node.
+sub socket_url { my ($node) = @_; return sprintf 'postgresql:///postgres?user=%s&host=%s&port=%d', scalar getpwuid($<), $node->host, $node->port; }
+
+# The command of a language's adapter for PaxosKV::Libraries.
+sub adapter
+{
+	my ($language) = @_;
+	my %command = (
+		python => [ '/usr/bin/python3', "$drivers/psycopg/adapter.py" ],
+		go => ["$drivers/pgx/adapter"],
+		node => [ 'node', "$drivers/node-postgres/adapter.js" ]);
+	return @{ $command{$language} };
 }
 
 sub program { my ($name) = @_; return "$ENV{TESTDIR}/examples/$name"; }

@@ -8,7 +8,7 @@ use PaxosKV::Recipes qw(output kill_program);
 use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
-my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'Python or Go, or its driver, is missing: test/drivers/make-retry';
+my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'a language or its driver is missing: test/drivers/make-retry';
 $cluster->age_if_asked;
 my $begun = $cluster->query(1, 'SELECT paxos_sync()');
 my ($eve, $fay, $gus, $hal) = map { $recipes->start(@$_) }

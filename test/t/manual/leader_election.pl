@@ -1,4 +1,4 @@
-# The leader of docs/using/recipes.md, in Python and Go: whatever is killed at its worst moments, no two lead under one token, none works
+# The leader of docs/using/recipes.md, in Python, Go and Node.js: whatever is killed at its worst moments, no two lead under one token, none works
 # after the next one has, and all who follow see who leads.
 
 use strict;
@@ -9,11 +9,11 @@ use PaxosKV::Recipes qw(output kill_program);
 use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
-my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'Python or Go, or its driver, is missing: test/drivers/make-retry';
+my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'a language or its driver is missing: test/drivers/make-retry';
 $cluster->age_if_asked;
 my $begun = $cluster->query(1, 'SELECT paxos_sync()');
 my @candidates = map { $recipes->start(@$_) }
-  [ 'python', 'leader', 1, 'ann' ], [ 'go', 'leader', 2, 'bob' ], [ 'python', 'leader', 3, 'cat' ], [ 'go', 'leader', 1, 'dan' ];
+  [ 'python', 'elect', 1, 'ann' ], [ 'go', 'elect', 2, 'bob' ], [ 'node', 'elect', 3, 'cat' ];
 my @followers = ($recipes->start('python', 'follow', 1, 'leader/'), $recipes->start('go', 'follow', 2, 'leader/'));
 
 # The token under which one leads, or has led last.
@@ -34,30 +34,37 @@ sub next_leader
 		});
 	$last = token(current());
 	$cluster->wait_for("its first work: $what", sub {
-			my $state = $cluster->try(($cluster->up_ids)[0], q{SELECT paxos_get('api/state')});
+			my $state = $cluster->try(($cluster->up_ids)[0], q{SELECT paxos_get('flags/by')});
 			return $state->{ok} && $state->{out} =~ /^(\d+) / && $1 >= $last;
 		});
 	pass("$what: " . current()->{name} . ' leads, as all see');
 	return current();
 }
 
-my $leads = next_leader('at first');
-kill_program($leads);
-my $paused = next_leader('kill -9 of who leads');
+my $paused = next_leader('at first');
 
 # It may be between its look at the token and its write, and wakes when another one leads.
 $paused->{handle}->signal('STOP');
 $cluster->query(1, "SELECT paxos_end_lease($last)");
-next_leader('who leads stands still, and its lock is taken from it');
+my $leads = next_leader('who leads stands still, and its lock is taken from it');
 $paused->{handle}->signal('CONT');
 
-my $through = $cluster->query(1, q{SELECT node_id FROM paxoskv.locks WHERE name = 'api' AND held});
+my $through = { ann => 1, bob => 2, cat => 3 }->{ $leads->{name} };
 $recipes->kill_node($through);
-next_leader('kill -9 of its server');
+my $survivor = ($cluster->up_ids)[0];
+my $revision = $cluster->query($survivor, 'SELECT paxos_sync()');
+$cluster->comes_to_show($survivor, "SELECT value FROM paxos_get_row('flags/by') WHERE revision > $revision", "$last $leads->{name}",
+	'kill -9 of its server: it goes on leading');
 $cluster->start($through);
+$cluster->wait_until_formed;
+
+kill_program($leads);
+kill_program(next_leader('kill -9 of who leads'));
+next_leader('kill -9 of the next one');
+is(scalar(grep { token($_) } @candidates), 3, 'the program of each language has led');
 $recipes->kill_leader;
 
-my @work = map { [ split / /, $_->[2] ] } $recipes->history($begun, 'api/state');
+my @work = map { [ split / /, $_->[2] ] } $recipes->history($begun, 'flags/by');
 my %leaders;
 $leaders{ $_->[0] }{ $_->[1] } = 1 for @work;
 cmp_ok(scalar(keys %leaders), '>=', 4, 'each leader has worked');

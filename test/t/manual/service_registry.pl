@@ -1,5 +1,5 @@
-# The registry, the expiring flag and the file of docs/using/recipes.md, in Python, Go and shell: who is gone is gone from the registry, who
-# lives is there again, a flag that was set while its server died ends, and a file is never half written.
+# The registry, the expiring flag, the rate limit and the file of docs/using/recipes.md, as the programs of examples/: the registry lists
+# the live services, a flag that was set while its server died ends, a limit is exact, and a file is never half written.
 
 use strict;
 use warnings;
@@ -11,7 +11,7 @@ use Test::More;
 use Time::HiRes qw(time sleep);
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
-my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'Python or Go, or its driver, is missing: test/drivers/make-retry';
+my $recipes = PaxosKV::Recipes->new($cluster) or plan skip_all => 'a language or its driver is missing: test/drivers/make-retry';
 $cluster->age_if_asked;
 
 # ---------------------------------------------------------------- a registry
@@ -46,10 +46,12 @@ wait_until_known('... also with its server', qw(three four));
 $cluster->start(2);
 $cluster->wait_until_formed;
 
-my $home = q{SELECT count(*) FILTER (WHERE node_id <> 3), count(*) FILTER (WHERE node_id = 3) FROM paxoskv.leases WHERE keys = 1};
-is($cluster->query(1, $home), '0|2', 'two services live through one server');
+my $leases = q{SELECT paxoskv.lease_of(partition, key) FROM paxos_prefix('services/')};
+my $before = $cluster->query(1, $leases);
+like($before, qr/^\d+\n\d+$/, 'two services live through one server');
 $recipes->kill_node(3);
-$cluster->wait_for('them to register elsewhere', sub { $cluster->query(1, $home) eq '2|0' });
+sleep 12;    # longer than their TTL
+is($cluster->query(1, $leases), $before, '... and renew their leases elsewhere when it is killed');
 wait_until_known('its death is not theirs', qw(three four));
 $cluster->start(3);
 $cluster->wait_until_formed;
@@ -75,6 +77,19 @@ is(join(' ', map { $_->{handle}->result(0) } @setters), '0 0', 'flags are set th
 $cluster->start(1);
 $cluster->wait_for('the flags to go', sub { $cluster->query(2, q{SELECT count(*) FROM paxos_prefix('flags/')}) == 0 });
 cmp_ok(time - $begun, '>=', 5, '... and are gone after their time');
+$cluster->wait_until_formed;
+
+# ---------------------------------------------------------------- a rate limit
+
+# Node 1 has a call of each chosen, cannot say so, and is killed.
+kill 'STOP', $cluster->worker_pid(1, 'apply');
+my @limiters = map { $recipes->start($_, 'limit', 1, 'alice') } qw(python node);
+$cluster->wait_for('both to count', sub { ($cluster->get(2, 'rate/alice') || 0) >= 2 });
+$recipes->kill_node(1);
+$_->{handle}->finish for @limiters;
+is($limiters[0]{out} + $limiters[1]{out}, 500, 'two limiters admit exactly 500 calls though their server is killed') or diag map { $_->{err} } @limiters;
+is($cluster->get(2, 'rate/alice'), 600, '... and count each call once');
+$cluster->start(1);
 $cluster->wait_until_formed;
 
 # ---------------------------------------------------------------- a file
