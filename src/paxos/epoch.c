@@ -96,7 +96,7 @@ void paxos_change(struct paxos *p, const struct paxos_config *next)
 	propose_stop_sign(p, &config);
 }
 
-void paxos_jump(struct paxos *p, uint64_t slot)
+void paxos_jump(struct paxos *p, uint64_t slot, bool keeps_state)
 {
 	static const char reason[] = "a backup is being restored";
 	struct paxos_config config = p->config;
@@ -105,8 +105,9 @@ void paxos_jump(struct paxos *p, uint64_t slot)
 	config.start = slot;
 	config.base = (struct paxos_base){slot, p->peers[p->self].member.store_id};
 	config.first_leader = 0; /* every node is about to restart */
-	config.same_members = true;
-	memcpy(config.reason, reason, sizeof(reason));
+	config.same_members = !keeps_state;
+	if (!keeps_state)
+		memcpy(config.reason, reason, sizeof(reason));
 	propose_stop_sign(p, &config);
 }
 

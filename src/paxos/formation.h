@@ -255,6 +255,12 @@ static inline bool config_has_jumped(const struct paxos_config *config)
 	return config->start != 0 && config->start == config->base.slot;
 }
 
+/* C15: whether the jump is that of a forced new cluster, whose node provides the state that it had.  Unlike a restore, that changes the members. */
+static inline bool config_keeps_state(const struct paxos_config *config)
+{
+	return config_has_jumped(config) && !config->same_members;
+}
+
 /* C16: the member that is to provide, or has provided, the state after the last jump; 0 if there is no such member. */
 uint32_t config_restorer(const struct paxos_config *config);
 

@@ -742,8 +742,9 @@ void paxos_change(struct paxos *p, const struct paxos_config *next);
  * C16: ends this epoch with a jump.  The next one has the same members, and its log begins after "slot", which lies beyond the end
  * of every log.  No node has the state at that slot until this node's host provides it, as with paxos_restored().  That state has no
  * sessions, so every host must then start a new run; until it does, its core knows no leader.  paxos_can_change() holds.
+ * "keeps_state" only marks the configuration for the host; see config_keeps_state().
  */
-void paxos_jump(struct paxos *p, uint64_t slot);
+void paxos_jump(struct paxos *p, uint64_t slot, bool keeps_state);
 
 /* Every write up to id is durable. */
 void paxos_durable(struct paxos *p, uint64_t id);

@@ -10,7 +10,7 @@ FLAGS := -std=c11 -D_POSIX_C_SOURCE=200809L -Wall -Wextra -Wno-unused-parameter 
 # CORE_ARCHIVE can name an archive that already has these files, compiled.
 SOURCES := $(if $(CORE_ARCHIVE),,$(foreach folder,base paxos libs/command libs/log,$(wildcard $(SOURCE)/$(folder)/*.c)))
 OBJECTS := $(patsubst $(SOURCE)/%.c,$(BUILD)/src/%.o,$(SOURCES)) \
-	$(BUILD)/shared/watch.o $(BUILD)/shared/watch_answer.o \
+	$(BUILD)/shared/watch.o $(BUILD)/shared/watch_answer.o $(BUILD)/shared/watch_digest.o \
 	$(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 
 $(BUILD)/sim: $(OBJECTS) $(CORE_ARCHIVE)

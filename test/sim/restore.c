@@ -143,7 +143,7 @@ static void jump(struct world *w, struct node *n)
 	uint64_t slot = stop_slot + rng_between(&w->restore.rng, JUMP_SLOTS_MIN, JUMP_SLOTS_MAX);
 
 	TRACE(&w->trace, "n%u proposes a jump from slot %u to slot %u", n->id, stop_slot, slot);
-	paxos_jump(n->core, slot);
+	paxos_jump(n->core, slot, false);
 	node_drain_writes(w, n);
 	w->restore.proposed = true;
 	if (n->dying || n->disk.dead)

@@ -16,7 +16,7 @@
 
 #define VALUE_BYTES 64
 #define BATCH_BYTES (64 * 1024)
-#define CALL_BYTES (64 * 1024)
+#define CALL_BYTES (128 * 1024)
 
 static const char *const partitions[SIM_PARTITIONS] = {"p0", "p1"};
 
@@ -202,7 +202,7 @@ void watchers_operation(struct world *w, const struct table *table, const struct
 void watchers_committed(struct world *w, const struct node *n)
 {
 	watch_attach(w->watchers->rings[n->id], false);
-	watch_put(w->watchers->batch, w->watchers->batch_length, n->database.table.applied);
+	watch_put(w->watchers->batch, w->watchers->batch_length, false, n->database.table.applied);
 }
 
 /* ---------------------------------------------------------------- a call */

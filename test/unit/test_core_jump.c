@@ -50,7 +50,7 @@ static void test_leader_jumps(void)
 	ballot = lead();
 	accepted(2, ballot, 1);
 	accepted(3, ballot, 1);
-	paxos_jump(core, JUMP_SLOT);
+	paxos_jump(core, JUMP_SLOT, false);
 	drain();
 	sync_all();
 	is_u64(status().epoch, 1, "a jump has no effect until it is chosen");

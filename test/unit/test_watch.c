@@ -9,6 +9,7 @@
 static int paxoskv_watch_buffer = 1;
 
 #include "../../src/store/shared/watch.c"
+#include "../../src/store/shared/watch_digest.c"
 
 #include <stdlib.h>
 
@@ -76,6 +77,16 @@ static void make_log(void)
 
 /* ---------------------------------------------------------------- the apply worker */
 
+void *palloc(Size size)
+{
+	return malloc(size);
+}
+
+void pfree(void *pointer)
+{
+	free(pointer);
+}
+
 /* Nobody sleeps here. */
 void watch_wake_all(void)
 {
@@ -106,7 +117,7 @@ static void apply_batch(void)
 	if (bug == APPLIED_TOO_EARLY)
 		applied = to;
 	unit_interleave();
-	watch_put(events, length, to);
+	watch_put(events, length, false, to);
 	applied = to;
 }
 

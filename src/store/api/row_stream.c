@@ -90,6 +90,8 @@ void row_stream_send(RowStream *stream)
 {
 	ScanState *scan = (ScanState *) stream->query->planstate;
 	TupleTableSlot *row = scan->ss_ScanTupleSlot;
+	/* The destination allocates its state with the first row. */
+	MemoryContext caller = MemoryContextSwitchTo(stream->query->estate->es_query_cxt);
 
 	if (scan->ps.ps_ProjInfo != NULL)
 	{
@@ -99,6 +101,7 @@ void row_stream_send(RowStream *stream)
 	client_give_up_snapshot();
 	(void) stream->query->dest->receiveSlot(row, stream->query->dest);
 	stream->query->estate->es_processed++;
+	MemoryContextSwitchTo(caller);
 }
 
 void row_stream_flush(RowStream *stream, bool is_empty)

@@ -234,9 +234,11 @@ extern uint32 members_operations(const struct paxos_entry *entry, struct paxos_c
 								 struct operation operations[MEMBERS_OPERATIONS]);
 /* What is declared of that cluster's nodes. */
 extern void members_read(const struct paxos_id *cluster_id, struct declared_set *declared);
-/* T6: how many recoveries the state has been through, and the key that has that number. */
+/* T6: how many recoveries the state has been through, and the key that has that number.  From 0.7.0 on, the last revision that was chosen before the latest one follows it. */
 #define RECOVERIES_KEY "recoveries"
 extern uint32 recoveries_read(void);
+/* Returns the revision after that one, or 0. */
+extern uint64 recoveries_read_end(void);
 
 /* ---- apply/results.c */
 

@@ -9,13 +9,14 @@
 #include "utils/memutils.h"
 
 #include "store/apply/events.h"
+#include "store/shared/watch_digest.h"
 #include "store/shared/watchers.h"
 
 /* Memory beyond that is given back. */
 #define KEPT_BYTES (1 << 20)
 
 static StringInfoData events;
-static bool lost; /* more than the ring can hold */
+static bool overflows; /* the batch is too large for the ring, so "events" is only a digest of it */
 
 void events_begin(void)
 {
@@ -32,7 +33,7 @@ void events_begin(void)
 		MemoryContextSwitchTo(context);
 	}
 	resetStringInfo(&events);
-	lost = false;
+	overflows = false;
 }
 
 bool events_are_wanted(void)
@@ -40,43 +41,54 @@ bool events_are_wanted(void)
 	return watch_ring() != NULL;
 }
 
-bool events_need_values(void)
+bool events_need_value(uint32 length)
 {
-	return !lost;
+	return !overflows || length <= digest_largest_event();
 }
 
-/* False: there is no room for so much at once, and the ring begins anew behind it (H2). */
-static bool append(const WatchHead *head, const char *partition, const char *key, const char *value)
+/* H8, H11: from here on, watchers are called at once, because their events may be replaced by gaps. */
+static void append_to_digest(const WatchHead *head, const char *partition, const char *key, const char *value)
 {
-	uint64 length =
-		MAXALIGN(sizeof(*head) + head->partition_length + head->key_length + (uint64) head->value_length);
+	if (!overflows)
+		watchers_begin_overflow(events.data, (uint64) events.len);
+	overflows = true;
+	watchers_call(head, partition, key);
+	if ((uint64) events.len > digest_capacity())
+		events.len = (int) digest_condense(events.data, (uint64) events.len);
+	enlargeStringInfo(&events, (int) digest_largest_event());
+	events.len += (int) digest_write_event(events.data + events.len, head, partition, key, value);
+}
+
+static void append(const WatchHead *head, const char *partition, const char *key, const char *value)
+{
 	WatchHead written = *head;
 
-	if (!lost && (uint64) events.len + length > watch_ring()->size / 2)
+	if (overflows || (uint64) events.len + watch_event_length(head) > watch_ring()->size / 2)
 	{
-		lost = true;
-		watchers_begin_overflow(events.data, (uint64) events.len);
+		append_to_digest(head, partition, key, value);
+		return;
 	}
-	if (lost)
-	{
-		watchers_call(head, partition, key);
-		return false;
-	}
-	written.length = (uint32) length;
-	enlargeStringInfo(&events, (int) length);
+	written.length = (uint32) watch_event_length(head);
+	enlargeStringInfo(&events, (int) written.length);
 	appendBinaryStringInfoNT(&events, (char *) &written, sizeof(written));
 	appendBinaryStringInfoNT(&events, partition, head->partition_length);
 	appendBinaryStringInfoNT(&events, key, (int) head->key_length);
 	appendBinaryStringInfoNT(&events, value, (int) head->value_length);
 	while ((uint64) events.len % MAXIMUM_ALIGNOF != 0)
 		appendStringInfoChar(&events, '\0');
-	return true;
 }
 
-/* One for each key and revision: of several operations of a command the last one counts. */
+/* One for each key and revision: of several operations of a command the last one counts.  In a digest, the earlier one may have moved. */
 void events_take_back(const ApplyRow *row, uint64 slot)
 {
-	if (row->event_slot == slot)
+	WatchHead gap = {.kind = WATCH_GAP,
+					 .partition_length = (uint16) row->partition_length,
+					 .key_length = row->key_length,
+					 .revision = slot};
+
+	if (row->event_slot == slot && overflows)
+		append(&gap, row->partition, row->key, "");
+	else if (row->event_slot == slot)
 		((WatchHead *) (events.data + row->event))->kind = WATCH_VOID;
 }
 
@@ -88,15 +100,13 @@ void events_add(WatchKind kind, ApplyRow *row, uint64 slot, const char *value, u
 					  .value_length = value_length,
 					  .revision = slot,
 					  .create_revision = row->create_revision};
-	int place = events.len;
 
 	if (kind == WATCH_DELETE && row->event_slot == slot)
 		head.create_revision = row->visible.create_revision;
 	events_take_back(row, slot);
-	if (!append(&head, row->partition, row->key, value))
-		return;
-	row->event = place;
+	row->event = events.len;
 	row->event_slot = slot;
+	append(&head, row->partition, row->key, value);
 }
 
 void events_add_clear(WatchKind kind, const struct operation *operation, uint64 slot)
@@ -109,16 +119,16 @@ void events_add_clear(WatchKind kind, const struct operation *operation, uint64 
 					  .value_length = range.end_length,
 					  .revision = slot};
 
-	(void) append(&head, operation->partition, range.start, range.end != NULL ? range.end : "");
+	append(&head, operation->partition, range.start, range.end != NULL ? range.end : "");
 }
 
 void events_publish(uint64 applied)
 {
-	watch_put(events.data, lost ? UINT64_MAX : (uint64) events.len, applied);
+	watch_put(events.data, (uint64) events.len, overflows, applied);
 }
 
 void events_wake(void)
 {
 	if (events_are_wanted())
-		watchers_call_for_events(events.data, lost ? 0 : (uint64) events.len);
+		watchers_call_for_events(events.data, overflows ? 0 : (uint64) events.len);
 }

@@ -13,8 +13,8 @@
 extern void events_begin(void);
 /* Whether anybody could want them. */
 extern bool events_are_wanted(void);
-/* False once the batch has more of them than the ring can hold.  Each must still be added, or its watchers would miss it (H8). */
-extern bool events_need_values(void);
+/* False if a value of this length would not be kept.  Its event must still be added, or its watchers would miss it (H8). */
+extern bool events_need_value(uint32 length);
 /* A key that an operation has changed.  value: of a delete, what was deleted. */
 extern void events_add(WatchKind kind, ApplyRow *row, uint64 slot, const char *value, uint32 value_length);
 /* Drops the key's event of the current command, if it has one. */

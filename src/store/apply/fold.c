@@ -325,7 +325,7 @@ static void add_delete_event(Fold *fold, ApplyRow *row, uint64 revision)
 	}
 	memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv value", ALLOCSET_SMALL_SIZES);
 	caller = MemoryContextSwitchTo(memory);
-	if (value == NULL && visible->value_length > 0 && events_need_values())
+	if (value == NULL && visible->value_length > 0 && events_need_value(visible->value_length))
 		value = store_read_old_value(fold->store, visible->place);
 	MemoryContextSwitchTo(caller);
 	events_add(WATCH_DELETE, row, revision, value != NULL ? value : "", visible->value_length);
@@ -539,7 +539,7 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 			row->visible =
 				(struct VisibleRow){true, scan.place, scan.value_length, NULL, row->create_revision};
 			events_add(WATCH_DELETE, row, fold_revision(fold, entry),
-					   events_need_values() ? kv_scan_value(&scan) : "", scan.value_length);
+					   events_need_value(scan.value_length) ? kv_scan_value(&scan) : "", scan.value_length);
 		}
 		row->stored = row->exists = row->counted = false;
 		fold->state->hash = state_hash_subtract(fold->state->hash, kv_hash_of(scan.columns[KV_HASH - 1]));

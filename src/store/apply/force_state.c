@@ -1,7 +1,8 @@
 /*
- * force_state.c - T6, the apply worker's half: makes this node's state the cluster's, when every node has stopped.
+ * force_state.c - the apply worker's half of making this node's state the cluster's: when every node has stopped (T6), or a majority is
+ * lost (C15).
  *
- * One durable transaction gives up the command that apply has stopped at, or accepts the rows as they are, and counts the
+ * In the first case, one durable transaction gives up the command that apply has stopped at, or accepts the rows as they are, and counts the
  * recovery.  The count is a row of the store's own partition, so it reaches the other nodes with the snapshot that they then take.
  */
 #include "postgres.h"
@@ -13,7 +14,9 @@
 #include "store/apply/recount.h"
 #include "store/apply/worker.h"
 #include "libs/command/steps.h"
+#include "paxos/control.h"
 #include "store/catalog/policy_rows.h"
+#include "store/shared/injection.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -89,7 +92,9 @@ static void give_up(ApplyWorker *apply, ApplyState *state, ApplyEntry entry, con
 static pg_noinline void recover_in_transaction(ApplyWorker *apply, const ApplyEntry *entry, const char *why,
 											   RecoveryBoard *result)
 {
-	struct operation count = policy_operation(OPERATION_PUT, RECOVERIES_KEY, psprintf("%u", result->count));
+	uint64 chosen = pg_atomic_read_u64(&paxos_shared->chosen_slot) + apply->state.revision_offset;
+	struct operation count =
+		policy_operation(OPERATION_PUT, RECOVERIES_KEY, psprintf("%u " UINT64_FORMAT, result->count, chosen));
 	ApplyState state = apply->state;
 	Recount recount;
 
@@ -177,4 +182,35 @@ bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const c
 	paxos_shared->state.recovery = result;
 	LWLockRelease(paxos_shared->status_lock);
 	return result.step == RECOVERY_DONE;
+}
+
+/* ---------------------------------------------------------------- a forced new cluster */
+
+/*
+ * The state after the jump is the one before it, with the jump's stop sign applied at the new slot.  That is harmless if apply has got the
+ * stop sign from the log already.  The commit is synchronous, because the log cannot repeat it once it has another command.
+ */
+void apply_follow_forced_jump(ApplyWorker *apply)
+{
+	uint64 slot = pg_atomic_read_u64(&paxos_shared->backup.awaited_slot);
+	ApplyState state = apply->state;
+	uint8 bytes[STOP_SIGN_BYTES_MAX];
+	ApplyEntry entry = {.slot = slot, .entry.bytes = bytes};
+
+	if (slot <= state.applied || !state.stored || !apply_load_config(apply) ||
+		apply->config.base.slot != slot || !config_keeps_state(&apply->config))
+		return;
+	injection_point("after_forced_jump");
+	entry.entry.length = stop_sign_encode(bytes, (uint32) paxoskv_node_id, &apply->config);
+	state.applied = slot - 1;
+	apply_begin_transaction("continuing after a forced new cluster");
+	events_begin();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	(void) apply_fold(&entry, 1, 0, &state, apply->results, apply->details_context);
+	store_write_state(&state);
+	PopActiveSnapshot();
+	ForceSyncCommit();
+	worker_end_transaction();
+	MemoryContextSwitchTo(apply->batch_context);
+	apply_begin(apply);
 }

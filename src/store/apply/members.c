@@ -83,6 +83,15 @@ void members_read(const struct paxos_id *cluster_id, struct declared_set *declar
 	SPI_finish();
 }
 
+uint64 recoveries_read_end(void)
+{
+	uint64 revision;
+	const char *value = policy_read(RECOVERIES_KEY, &revision);
+	const char *chosen = value != NULL ? strchr(value, ' ') : NULL;
+
+	return chosen != NULL ? strtou64(chosen, NULL, 10) + 1 : revision;
+}
+
 uint32 recoveries_read(void)
 {
 	uint32 count = 0;

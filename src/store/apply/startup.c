@@ -32,8 +32,13 @@
 #define BASE_POLL_MS 250
 
 /* H1: the ring begins there before anybody hears of it. */
-static void publish_applied(const ApplyState *state)
+static void publish_applied(const ApplyWorker *apply)
 {
+	const ApplyState *state = &apply->state;
+	/* H12: every restore and every forced new cluster has a base.  Until the first command, the state is at that slot. */
+	uint64 base = state->stored ? Min(state->config.base.slot, state->applied) : state->applied;
+
+	watch_set_line_start(Max(base, apply->recovered_end));
 	watch_begin(apply_revision(state));
 	apply_publish_applied(state);
 }
@@ -129,6 +134,7 @@ static void read_members(ApplyWorker *apply)
 		PushActiveSnapshot(GetTransactionSnapshot());
 		members_read(&apply->state.config.cluster_id, &apply->declared);
 		apply->recoveries = recoveries_read();
+		apply->recovered_end = recoveries_read_end();
 		applied_term_read_all();
 		archives_publish(true);
 		if (apply->state.stored)
@@ -186,7 +192,7 @@ static bool try_to_read_state(ApplyWorker *apply)
 	if (!done)
 		return false;
 	read_members(apply);
-	publish_applied(&apply->state);
+	publish_applied(apply);
 	foreach_engine (engine, wake)
 		engine->wake();
 	return true;
@@ -297,7 +303,7 @@ static void wait_for_cluster(ApplyWorker *apply)
 		look_at_base(apply);
 	if (apply->base_known && base_is_agreed(&apply->base, &apply->config))
 		apply->state.applied = apply->config.base.slot;
-	publish_applied(&apply->state);
+	publish_applied(apply);
 }
 
 /* ---------------------------------------------------------------- beginning */

@@ -426,6 +426,7 @@ void paxoskv_apply_main(Datum arg)
 		if (apply_stop_if_diverged(apply))
 			continue;
 		apply_adopt_clone_if_asked(apply);
+		apply_follow_forced_jump(apply);
 		settle_if_asked();
 		if (feed_reader_broken(&apply->feed))
 		{

@@ -38,6 +38,7 @@ typedef struct ApplyWorker
 	struct paxos_config config; /* this node's, as the consensus worker says */
 	struct declared_set declared;
 	uint32 recoveries;    /* T6; read together with "declared" */
+	uint64 recovered_end; /* recoveries_read_end() when the tables were last read */
 	LogPlace log_place;   /* as the tables had it when this life began */
 	bool log_place_noted; /* they have what it is now */
 	bool base_known;      /* F5 */
@@ -121,6 +122,8 @@ extern bool apply_is_recovery_asked(void);
  * has restarted.
  */
 extern bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const char *why);
+/* C15: provides the state after the jump of a forced new cluster, once the consensus worker waits for it. */
+extern void apply_follow_forced_jump(ApplyWorker *apply);
 
 /* ---- apply/takeover.c; all need a transaction and an active snapshot */
 

@@ -844,14 +844,16 @@ static bool is_answered(uint64 number, char refusal[MEMBER_TEXT_MAX], struct pax
 	return answered;
 }
 
-/* Its worker begins anew, enters the new cluster and leads it. */
+/* Its worker begins anew, enters the new cluster and leads it, and the tables have followed the jump. */
 static bool leads_cluster(const struct paxos_id *cluster_id)
 {
 	bool leads;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	leads = paxos_shared->status.leader_id == (uint32) paxoskv_node_id &&
-			paxos_id_equal(&paxos_shared->members.table_config.cluster_id, cluster_id);
+			paxos_id_equal(&paxos_shared->members.table_config.cluster_id, cluster_id) &&
+			pg_atomic_read_u64(&paxos_shared->applied_slot) >= paxos_shared->members.table_config.base.slot &&
+			pg_atomic_read_u32(&paxos_shared->admission) != ADMIT_RESTORING;
 	LWLockRelease(paxos_shared->status_lock);
 	return leads;
 }

@@ -321,7 +321,7 @@ extern void probe_step(ConsensusWorker *consensus);
 
 extern void force_step(ConsensusWorker *consensus);
 /* Whether this is a new cluster whose table does not know it yet. */
-extern bool force_wants_stop_sign(ConsensusWorker *consensus);
+extern bool force_wants_jump(ConsensusWorker *consensus);
 
 /* ---- consensus/jump.c */
 

@@ -2,7 +2,7 @@
  * force.c - C15: a majority is lost for good, and a survivor begins a new cluster with what it has.
  *
  * The new configuration goes into the log's metadata, under another cluster id, and a new life of this worker enters it: all that
- * the log holds counts as chosen then.  A stop sign after that tells the table.  The old cluster's other nodes are strangers to
+ * the log holds counts as chosen then.  A jump after that tells the table, and skips the revisions that are lost.  The old cluster's other nodes are strangers to
  * the new one, should they ever come back.
  */
 #include "postgres.h"
@@ -175,12 +175,14 @@ void force_step(ConsensusWorker *consensus)
 		begin_new_cluster(consensus, asked, reason);
 }
 
-/* The table still knows the old cluster: it learns of the new one by a stop sign, which repeats the configuration. */
-bool force_wants_stop_sign(ConsensusWorker *consensus)
+/* The table still knows the old cluster: it learns of the new one by the stop sign of a jump, which repeats the configuration. */
+bool force_wants_jump(ConsensusWorker *consensus)
 {
 	const MembersBoard *board = &paxos_shared->members;
 	bool other;
 
+	if (controller != NULL || consensus->core == NULL)
+		return false;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	other = board->table_config.n_members > 0 &&
 			!paxos_id_equal(&board->table_config.cluster_id, &consensus->config.cluster_id);

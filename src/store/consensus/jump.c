@@ -1,5 +1,5 @@
 /*
- * jump.c - makes the log jump ahead for a restore, and starts a new run after the jump (C16).
+ * jump.c - makes the log jump ahead for a restore or a forced new cluster, and starts a new run after the jump (C16).
  */
 #include "postgres.h"
 
@@ -7,6 +7,8 @@
 #include "utils/timestamp.h"
 
 #include "store/consensus/consensus.h"
+#include "store/shared/injection.h"
+#include "store/shared/workers.h"
 
 /* The jump must pass the end of every log, including that of a deposed leader, which can be ahead of this one. */
 #define JUMP_SLOTS_MIN 1000000
@@ -28,7 +30,28 @@ static void jump_if_asked(ConsensusWorker *consensus)
 		restore_find_command(consensus, empty_at + 1, 0) <= consensus->status.end)
 		return;
 	host_note_input(consensus, "jump");
-	paxos_jump(consensus->core, slot);
+	paxos_jump(consensus->core, slot, false);
+	host_pump_writes(consensus);
+}
+
+/*
+ * C15.  The jump discards the log, so the tables must have all of it, durably.  Commands are refused meanwhile, which lets apply get there.
+ * Unlike a restore, this must not wait for a clock that is behind.
+ */
+static void jump_if_forced(ConsensusWorker *consensus)
+{
+	if (!force_wants_jump(consensus))
+		return;
+	host_pump_writes(consensus);
+	status_refresh(consensus, true);
+	if (!paxos_can_change(consensus->core) ||
+		pg_atomic_read_u64(&paxos_shared->applied_slot) != consensus->status.end)
+		return;
+	worker_flush_wal();
+	injection_point("before_forced_jump");
+	host_note_input(consensus, "jump");
+	paxos_jump(consensus->core,
+			   Max((uint64) Max(GetCurrentTimestamp(), 0), consensus->status.end + JUMP_SLOTS_MIN), true);
 	host_pump_writes(consensus);
 }
 
@@ -36,8 +59,9 @@ void jump_restart_if_outdated(ConsensusWorker *consensus, const struct paxos_con
 {
 	if (consensus->session == 0 || consensus->session > config->base.slot)
 		return;
-	ereport(LOG,
-			(errmsg("paxoskv consensus worker is restarting: the cluster is being restored from a backup")));
+	ereport(LOG, (errmsg("paxoskv consensus worker is restarting: %s",
+						 config_keeps_state(config) ? "the new cluster continues with higher revisions"
+													: "the cluster is being restored from a backup")));
 	proc_exit(1);
 }
 
@@ -64,4 +88,5 @@ void jump_step(ConsensusWorker *consensus)
 		return;
 	jump_restart_if_outdated(consensus, &consensus->config);
 	jump_if_asked(consensus);
+	jump_if_forced(consensus);
 }

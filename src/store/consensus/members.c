@@ -37,7 +37,6 @@ struct Membership
 	uint64 leads_since_ms; /* 0: this node does not lead */
 	TimestampTz since[DECLARED_MAX];
 	uint32 waiting[DECLARED_MAX]; /* whose "since" that is */
-	bool introduced;              /* C15: the stop sign that tells the table is proposed */
 	int n_waits;
 	MemberWait waits[DECLARED_MAX];
 };
@@ -281,17 +280,8 @@ static void take_step(ConsensusWorker *consensus)
 		return;
 	if (controller != NULL)
 		take_physical_step(consensus);
-	else if (force_wants_stop_sign(consensus))
-	{
-		if (own->introduced) /* what is declared is still the old cluster's */
-			return;
-		own->introduced = true;
-		next = consensus->config;
-		next.first_leader = (uint32) paxoskv_node_id;
-		next.same_members = false;
-		propose(consensus, &next);
-	}
-	else if (plan_step(&own->view, &next))
+	/* C15: until the jump, what is declared is still the old cluster's. */
+	else if (!force_wants_jump(consensus) && plan_step(&own->view, &next))
 	{
 		next.same_members = config_same_members(&consensus->config, &next);
 		propose(consensus, &next);

@@ -114,6 +114,8 @@ bool restore_is_pending(ConsensusWorker *consensus)
 	/* Without a command since, only the other nodes can tell a restorer that has lost its database that they have the state. */
 	pg_atomic_write_u64(&board->awaited_slot,
 						restores && census.voters_without > census.voters / 2 ? base : 0);
+	if (restores && config_keeps_state(&consensus->config))
+		shmem_wake_apply();
 	return is_pending;
 }
 
@@ -121,7 +123,9 @@ void restore_describe(ConsensusWorker *consensus, char *text, size_t size)
 {
 	Census census = take_census(consensus);
 
-	if (census.somebody_has_it)
+	if (config_keeps_state(&consensus->config))
+		strlcpy(text, "The forced new cluster is about to continue with higher revisions.", size);
+	else if (census.somebody_has_it)
 		strlcpy(text, "A backup has been restored, and is being copied to a majority of the nodes.", size);
 	else if (census.voters_without <= census.voters / 2)
 		strlcpy(text, "The cluster was closed for a restore, and this node has not heard from a majority.",

@@ -98,7 +98,7 @@ static Admission compute_admission(ConsensusWorker *consensus, bool lost)
 	/* What is chosen meanwhile would be applied here when its clients have long been told that nobody knows. */
 	if (consensus->status.behind != 0 || consensus->loading)
 		return ADMIT_APPLY_BEHIND;
-	if (is_apply_far_behind(consensus))
+	if (is_apply_far_behind(consensus) || force_wants_jump(consensus))
 		return ADMIT_APPLY_BEHIND;
 	return ADMIT;
 }

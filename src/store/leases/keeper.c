@@ -19,6 +19,7 @@
 
 #include "pg_compat.h"
 #include "base/log_limit.h"
+#include "store/catalog/policy_rows.h"
 #include "store/client/command.h"
 #include "store/engine/engine.h"
 #include "store/features/features.h"
@@ -345,6 +346,15 @@ static void tick(LeaseWorker *worker)
 		expiry_credit(marks, was_foreign);
 }
 
+/* H12: after paxos_recover(), watchers get only listings until there is a new revision. */
+static void reach_line_start(uint64 applied)
+{
+	struct operation nothing = policy_operation(OPERATION_DELETE, "no such key", NULL);
+
+	if (watch_ring() != NULL && applied < pg_atomic_read_u64(&watch_ring()->line_start))
+		(void) command_submit_here(&(Command){.operations = &nothing, .n_operations = 1});
+}
+
 static void do_turn(void *state)
 {
 	LeaseWorker *worker = state;
@@ -362,6 +372,7 @@ static void do_turn(void *state)
 	{
 		tick(worker);
 		raise_cluster_version_after_upgrade();
+		reach_line_start(applied);
 		worker->has_more |= expiry_delete_keys(budget);
 		worker->has_more |= history_trim(budget);
 	}

@@ -4,20 +4,21 @@
 #include "postgres.h"
 
 #include "store/shared/settings.h"
-#include "store/shared/watch.h"
+#include "store/shared/watch_digest.h"
 
 static WatchRing *ring = NULL;
 static char *bytes;
 
 Size watch_shmem_size(void)
 {
-	return MAXALIGN(sizeof(WatchRing)) + (Size) paxoskv_watch_buffer * 1024;
+	return MAXALIGN(sizeof(WatchRing)) + (Size) paxoskv_watch_buffer * 1024 + digest_shmem_size();
 }
 
 void watch_attach(void *memory, bool is_new)
 {
 	ring = memory;
 	bytes = (char *) memory + MAXALIGN(sizeof(WatchRing));
+	digest_attach(bytes + (is_new ? (uint64) paxoskv_watch_buffer * 1024 : ring->size), is_new);
 	if (!is_new)
 		return;
 	memset(ring, 0, sizeof(*ring));
@@ -26,6 +27,7 @@ void watch_attach(void *memory, bool is_new)
 	pg_atomic_init_u64(&ring->end, 0);
 	pg_atomic_init_u64(&ring->base, 0);
 	pg_atomic_init_u64(&ring->through, 0);
+	pg_atomic_init_u64(&ring->line_start, 0);
 	pg_atomic_init_u32(&ring->clients, 0);
 }
 
@@ -73,10 +75,17 @@ static void begin_anew(uint64 revision)
 	pg_atomic_write_u64(&ring->through, revision);
 }
 
+void watch_set_line_start(uint64 revision)
+{
+	if (watch_ring() != NULL)
+		pg_atomic_write_u64(&ring->line_start, revision);
+}
+
 void watch_begin(uint64 applied)
 {
 	if (watch_ring() != NULL && pg_atomic_read_u64(&ring->through) != applied)
 	{
+		digest_begin(applied);
 		begin_anew(applied);
 		watch_wake_all();
 	}
@@ -101,13 +110,14 @@ static void make_room(uint64 length)
 	pg_memory_barrier();
 }
 
-void watch_put(const char *events, uint64 length, uint64 through)
+void watch_put(const char *events, uint64 length, bool has_gaps, uint64 through)
 {
 	uint64 end;
 
 	if (watch_ring() == NULL)
 		return;
-	if (length > ring->size / 2) /* one large revision is no reason to hold all others' back */
+	digest_put(events, length, through);
+	if (has_gaps || length > ring->size / 2) /* one large revision is no reason to hold all others' back */
 	{
 		begin_anew(through);
 		return;

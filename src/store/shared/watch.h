@@ -17,8 +17,11 @@ typedef enum WatchKind
 	WATCH_VOID = 0, /* superseded by another event of the same revision */
 	WATCH_PUT,
 	WATCH_DELETE,
-	WATCH_CLEAR,    /* one partition, or the range from the key to the value if either is not empty */
-	WATCH_CLEAR_ALL /* all partitions */
+	WATCH_CLEAR,     /* one partition, or the range from the key to the value if either is not empty */
+	WATCH_CLEAR_ALL, /* all partitions */
+	/* Only the digest has these (shared/watch_digest.h). */
+	WATCH_GAP,              /* in the keys of the partition that begin with the key */
+	WATCH_GAP_IN_PARTITIONS /* in all keys of the partitions that begin with the partition */
 } WatchKind;
 
 /* The header of an event.  The partition, the key and the value follow it; for a delete, that is the old value. */
@@ -33,6 +36,11 @@ typedef struct WatchHead
 	uint64 create_revision;
 } WatchHead;
 
+static inline uint64 watch_event_length(const WatchHead *head)
+{
+	return MAXALIGN(sizeof(*head) + head->partition_length + head->key_length + (uint64) head->value_length);
+}
+
 typedef struct WatchRing
 {
 	uint64 size; /* constant; 0 if the ring is disabled */
@@ -41,6 +49,8 @@ typedef struct WatchRing
 	pg_atomic_uint64 end;
 	pg_atomic_uint64 base;    /* the ring has every event after this revision ... */
 	pg_atomic_uint64 through; /* ... up to and including this one */
+	pg_atomic_uint64
+		line_start; /* H12: an earlier revision may stand for a state that this one does not descend from */
 	/* The number of watchers that are not background workers. */
 	pg_atomic_uint32 clients;
 } WatchRing;
@@ -53,10 +63,12 @@ extern WatchRing *watch_ring(void);
 
 /* ---- the apply worker */
 
-/* Resets the ring, unless apply resumes exactly where the ring ends (H2). */
+/* Resets the ring and the digest, unless apply resumes exactly where the ring ends (H2). */
 extern void watch_begin(uint64 applied);
-/* Appends events, and marks the ring as complete up to the given revision. */
-extern void watch_put(const char *events, uint64 length, uint64 through);
+/* H12: no watcher may resume from before this revision. */
+extern void watch_set_line_start(uint64 revision);
+/* Appends events to the digest and the ring, and marks both as complete up to the given revision.  Events with gaps reset the ring. */
+extern void watch_put(const char *events, uint64 length, bool has_gaps, uint64 through);
 /* Any process may call this.  It is in watchers.c, which the simulator does without. */
 extern void watch_wake_all(void);
 

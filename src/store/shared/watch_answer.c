@@ -7,6 +7,7 @@
 
 #include "libs/command/operation.h"
 #include "store/shared/watch_answer.h"
+#include "store/shared/watch_digest.h"
 
 static void give_last(WatchAnswer *answer, uint64 seen)
 {
@@ -44,16 +45,24 @@ static void list_all(WatchAnswer *answer)
 
 /* ---------------------------------------------------------------- changes */
 
-static bool is_range_delete(const WatchHead *head)
+/* For these, only the table can tell which keys remain. */
+static bool hides_changes(const WatchHead *head)
 {
-	return head->kind == WATCH_CLEAR && head->key_length + head->value_length > 0;
+	return head->kind == WATCH_GAP || head->kind == WATCH_GAP_IN_PARTITIONS ||
+		   (head->kind == WATCH_CLEAR && head->key_length + head->value_length > 0);
 }
 
-/* Whether the event's key has the prefix, or the range of a WATCH_CLEAR can contain such a key. */
+static bool begins_with(const char *text, uint32 length, const char *prefix, uint32 prefix_length)
+{
+	return length >= prefix_length && memcmp(text, prefix, prefix_length) == 0;
+}
+
+/* Whether the event's key has the prefix, or its range can contain such a key. */
 static bool meets_prefix(const WatchHead *head, const char *key, WatchBytes prefix)
 {
 	if (head->kind != WATCH_CLEAR)
-		return head->key_length >= prefix.length && memcmp(key, prefix.data, prefix.length) == 0;
+		return begins_with(key, head->key_length, prefix.data, prefix.length) ||
+			   (head->kind == WATCH_GAP && begins_with(prefix.data, prefix.length, key, head->key_length));
 	return compare_bytes(key, Min(head->key_length, prefix.length), prefix.data, prefix.length) <= 0 &&
 		   (head->value_length == 0 ||
 			compare_bytes(prefix.data, prefix.length, key + head->key_length, head->value_length) < 0);
@@ -65,6 +74,8 @@ static bool is_watched(const WatchedKeys *keys, const WatchHead *head, const cha
 		return false;
 	if (head->kind == WATCH_CLEAR_ALL)
 		return true;
+	if (head->kind == WATCH_GAP_IN_PARTITIONS)
+		return begins_with(keys->partition.data, keys->partition.length, partition, head->partition_length);
 	if (compare_bytes(partition, head->partition_length, keys->partition.data, keys->partition.length) != 0)
 		return false;
 	for (int i = 0; i < keys->n_prefixes; i++)
@@ -126,7 +137,7 @@ static bool add_changes(WatchAnswer *answer, uint64 position, uint64 through)
 			return false;
 		if (is_watched(&answer->keys, &head, copy + sizeof(head)))
 		{
-			if (is_range_delete(&head)) /* only the table can tell which keys remain */
+			if (hides_changes(&head))
 				return false;
 			add_change(answer, row_of_event(&head, copy + sizeof(head)));
 		}
@@ -138,16 +149,75 @@ static bool add_changes(WatchAnswer *answer, uint64 position, uint64 through)
 	return true;
 }
 
-/* Adds what has happened behind "seen", or what comes in time.  False: not all of it is known any more. */
+/* Returns the next watched event in the digest's copy, from *at on, or NULL. */
+static const WatchHead *next_in_digest(const WatchedKeys *keys, const char **at, const char *end,
+									   uint64 after, uint64 through)
+{
+	while (*at < end)
+	{
+		const WatchHead *head = (const WatchHead *) *at;
+
+		*at += head->length;
+		if (head->revision > after && head->revision <= through &&
+			is_watched(keys, head, (const char *) (head + 1)))
+			return head;
+	}
+	return NULL;
+}
+
+/* H11.  A gap can stand for changes before earlier events, so nothing is added unless there is none, and the answer is not cut. */
+static bool add_from_digest(WatchAnswer *answer)
+{
+	uint64 after = answer->seen;
+	uint64 through;
+	uint64 length;
+	char *events = digest_copy(after, &length, &through);
+	const char *at = events;
+	const WatchHead *head;
+	bool is_complete = true;
+
+	if (events == NULL)
+		return false;
+	while (is_complete &&
+		   (head = next_in_digest(&answer->keys, &at, events + length, after, through)) != NULL)
+		is_complete = !hides_changes(head);
+	at = events;
+	while (is_complete &&
+		   (head = next_in_digest(&answer->keys, &at, events + length, after, through)) != NULL)
+		add_change(answer, row_of_event(head, (const char *) (head + 1)));
+	if (is_complete)
+		answer->seen = Max(after, through);
+	pfree(events);
+	return is_complete;
+}
+
+/* If that fails, the rows that it has added may end within a revision, so they are taken back. */
+static bool add_from_ring(WatchAnswer *answer)
+{
+	uint64 after = answer->seen;
+	uint64 through = pg_atomic_read_u64(&watch_ring()->through);
+
+	pg_read_barrier();
+	if (watch_find(answer->cursor, after) && add_changes(answer, answer->cursor->position, through))
+		return true;
+	answer->host->forget(answer);
+	answer->seen = after;
+	answer->last.kind = NULL;
+	answer->bytes = answer->rows = 0;
+	return false;
+}
+
+static bool is_before_break(const WatchAnswer *answer)
+{
+	return answer->seen < pg_atomic_read_u64(&watch_ring()->line_start);
+}
+
+/* Adds what has happened behind "seen", or what comes in time.  False: not all of it is known any more, and nothing was added. */
 static bool wait_for_changes(WatchAnswer *answer)
 {
 	do
 	{
-		uint64 through = pg_atomic_read_u64(&watch_ring()->through);
-
-		pg_read_barrier();
-		if (!watch_find(answer->cursor, answer->seen) ||
-			!add_changes(answer, answer->cursor->position, through))
+		if (is_before_break(answer) || (!add_from_ring(answer) && !add_from_digest(answer)))
 			return false;
 	} while (answer->last.kind == NULL && answer->host->wait(answer));
 	return true;
@@ -161,17 +231,12 @@ bool watch_answer_recall(WatchAnswer *answer, WatchRow row)
 	return !answer->has_more;
 }
 
-/* The rows from the ring may end within a revision, so this starts over if there are any. */
 static void answer_from_table(WatchAnswer *answer, int64 after)
 {
 	uint64 through;
 
-	answer->host->forget(answer);
-	if (answer->rows > 0)
-		answer->seen = (uint64) after;
-	answer->last.kind = NULL;
-	answer->bytes = answer->rows = 0;
-	if (after < 0 || answer->host->recall == NULL || (through = answer->host->recall(answer)) == 0)
+	if (after < 0 || is_before_break(answer) || answer->host->recall == NULL ||
+		(through = answer->host->recall(answer)) == 0)
 		list_all(answer);
 	else
 		answer->seen = answer->has_more ? answer->last.revision : through;

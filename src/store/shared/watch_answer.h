@@ -1,7 +1,7 @@
 /*
  * watch_answer.h - the rows that a watcher is told, and the "seen" of each (H7 of docs/internals/store.md).
  *
- * They come from the ring (shared/watch.h), or where that does not reach back, from the keys' history or a listing.  The host has the
+ * They come from the ring (shared/watch.h), or where that does not reach back, from the digest, the keys' history or a listing.  The host has the
  * table and does the waiting: paxos_watch() is one, the simulator another.
  */
 #ifndef PAXOSKV_SHARED_WATCH_ANSWER_H

@@ -115,6 +115,7 @@ subtest 'commands that stop every node' => sub {
 subtest 'all nodes differ' => sub {
 	$cluster->expect([ $cluster->ids ], 'difference');
 	$cluster->expect_snapshot(1, 3);
+	my $seen = $cluster->query(2, q{SELECT FROM paxos_keep_history('apple', '1 day'); SELECT paxos_sync()});
 	for my $id ($cluster->ids)
 	{
 		my $node = $cluster->node($id);
@@ -129,6 +130,10 @@ subtest 'all nodes differ' => sub {
 	}
 	wait_for_stop(1, 2, 3);
 	recover(2, qr/\A1\|\d+\|that node's state.*displaced_rows\n3\|\d+\|that node's state[^\n]*\z/);
+	my $watch = q{SELECT string_agg(concat_ws(' ', kind, value), ', '), max(seen) FROM paxos_watch(%d, 'apple', '0')};
+	like($cluster->query(2, sprintf $watch, $seen), qr/^clear, put of 2\|/, 'a watcher does not resume across the recovery');
+	ok($cluster->wait_for('a revision to resume from', sub { ($cluster->query(2, sprintf $watch, $seen) =~ /^(\w+).*\|(\d+)/) && ($seen = $2) && $1 eq 'idle' }),
+		'... but after it, even if nobody writes');
 	wait_for_service(1, 2, 3);
 	is_everywhere($cluster, q{SELECT name, paxos_get('apple') FROM items}, 'of 2|of 2', 'all have the rows of the chosen node');
 	is($cluster->query(3, q{SELECT relation, coalesce(data ->> 'name', data ->> 'value') FROM paxoskv.displaced_rows WHERE data::text ~ 'of 3' ORDER BY 1}),

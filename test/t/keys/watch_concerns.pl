@@ -1,4 +1,4 @@
-# H5, H8, H9: a watcher hears only of its own keys, resumes from their history, and lists them in bounded memory.
+# H5, H8, H9, H11: a watcher hears only of its own keys, resumes from their history, and lists them in bounded memory.
 
 use strict;
 use warnings;
@@ -11,6 +11,7 @@ my $cluster = PaxosKV::Cluster->new(nodes => 1, conf => "paxoskv.watch_buffer = 
 
 sub query { return $cluster->query(1, $_[0]); }
 sub overrun_ring { return query(q{SELECT max(paxos_put('large', repeat('x', 20000), 'other')) FROM generate_series(1, 5)}); }
+sub restart { $cluster->node(1)->restart; return $cluster->wait_until_formed; }
 
 sub events
 {
@@ -82,8 +83,7 @@ subtest 'a history' => sub {
 	my $from_ring = query($all);
 	overrun_ring();
 	is(query($all), $from_ring, 'gives the same rows as the ring');
-	$cluster->node(1)->restart;
-	$cluster->wait_until_formed;
+	restart();
 	is(query($all), $from_ring, 'also after a restart');
 	is(events($after, 'kept/a'), 'put kept/a 3', 'and for a part of its keys');
 	like(events($too_early, 'kept/'), qr/^clear, /, 'a revision below its floor gets a listing');
@@ -95,7 +95,7 @@ subtest 'a history' => sub {
 
 	$after = query('SELECT paxos_sync()');
 	query(q{SELECT paxos_clear('default')});
-	overrun_ring();
+	restart();
 	is(events($after, 'kept/'), 'delete kept/a 3, delete kept/b 4, delete kept/quiet 5, delete kept/z 2', 'a clear appears as deletes');
 
 	$after = query('SELECT paxos_sync()');
@@ -120,6 +120,28 @@ subtest 'memory' => sub {
 	my $gets = q{(SELECT jsonb_agg('{"op": "get", "key": "1/1", "partition": "wide"}'::jsonb) FROM generate_series(1, 700))};
 	is($cluster->try(1, "BEGIN; SET LOCAL paxoskv.in_transaction = 'join'; SELECT paxos_txn('[]', $gets, '[]') IS NULL")->{state},
 		'54000', 'deferred gets return no more than 64 MB');
+};
+
+subtest 'unrelated writes between two calls' => sub {
+	$cluster->node(1)->append_conf('postgresql.conf', "paxoskv.watch_buffer = '512kB'");
+	restart();
+	my $batch = q{SELECT paxos_batch(array_agg(%s), array_agg(repeat('x', %d)), '%s') FROM generate_series(1, %d) AS i;};
+	my %floods = (
+		'large values' => q{SELECT paxos_put('file', repeat('x', 20000), 'other');} x 30,
+		'keys on both sides, in one write' => sprintf($batch, q{(ARRAY['jobs.', 'jobs0'])[1 + i % 2] || i}, 80, 'default', 5000),
+		'random keys, in many writes' => sprintf($batch, 'gen_random_uuid()::text', 80, 'cache', 50) x 100,
+		'a large delete' => q{SELECT paxos_delete_prefix('jobs.');},
+		'many partitions' => q{SELECT count(paxos_put('k', repeat('x', 2000), 'tenant ' || i)) FROM generate_series(1, 300) AS i;});
+	for my $name ('keys on both sides, in one write', sort keys %floods)
+	{
+		my $after = query('SELECT paxos_sync()');
+		query(qq{SELECT paxos_put('jobs/1', 'x'); $floods{$name} SELECT paxos_delete('jobs/1'); $floods{$name}});
+		is(events($after, 'jobs/'), 'put jobs/1 x, delete jobs/1 x', "do not reset a watcher: $name");
+		is(events($after, 'quiet/'), 'idle', '... nor one that has missed nothing');
+	}
+	my $after = query('SELECT paxos_sync()');
+	query($floods{'many partitions'});
+	is(query("SELECT string_agg(kind, ' ') FROM paxos_watch($after, '', '0', 'tenant 1')"), 'clear put', 'a watcher within a flood gets a listing');
 };
 
 done_testing();

@@ -6,6 +6,7 @@ use warnings;
 
 use PaxosKV::Cluster;
 use PaxosKV::Writers;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
@@ -42,6 +43,7 @@ $writers->run(0.1);
 $cluster->kill($second);
 $cluster->wait_for('the majority to be missed', sub { $writers->run(0.1); $cluster->refuses($survivor) });
 my $force = q{SELECT paxos_force_new_cluster('cluster1', 'two disks burnt')};
+my $lost = 5 + $cluster->status($survivor, 'chosen_slot');    # as if the others had gone on without it
 my $id = $cluster->wait_for('a survivor to begin a new cluster, once the outage is no short one',
 	sub { $writers->run(0.1); my $try = $cluster->try($survivor, $force); return $try->{ok} && $try->{out} });
 like($id, qr/^[0-9a-f]{32}$/, 'a survivor begins a new cluster');
@@ -51,6 +53,8 @@ $writers->run_until_done($survivor);
 $writers->finish;
 is_deeply([ $writers->mistakes($survivor) ], [], 'so is all that it has acknowledged under load, and nothing that it has refused');
 $cluster->put($survivor, 'plum', 'red');
+is($cluster->query($survivor, "SELECT kind FROM paxos_watch($lost, 'none', '0')"), 'clear', 'a watcher that has seen lost writes starts over');
+cmp_ok($cluster->query($survivor, q{SELECT paxos_lock('token')}), '>', 1e6, 'fencing tokens skip the lost ones');
 is($cluster->query($survivor, 'SELECT voters FROM paxoskv.configurations ORDER BY epoch DESC LIMIT 1'),
 	"$survivor=127.0.0.1:" . $cluster->peer_port($survivor), 'it votes alone');
 
@@ -67,4 +71,26 @@ is($cluster->get(1, 'plum'), 'red', 'a new server under its id joins');
 $cluster->node($survivor)->restart;
 $cluster->wait_until_equal;
 pass('and both are the same after a restart');
+
+# ---- a crash before the jump, and one before the tables have followed it
+
+$cluster->put($survivor, 'last', 'word');
+$cluster->kill(1);
+$cluster->suspend_at($survivor, 'before_forced_jump');
+$cluster->wait_for('the majority to be missed', sub { $cluster->refuses($survivor) });
+my $caller = $cluster->patient_client($survivor);
+$cluster->wait_for('the call to be accepted', sub { $caller->send($force); !$caller->await(2) });
+$cluster->wait_until_suspended($survivor);
+$cluster->kill($survivor);
+$cluster->disarm($survivor);
+$cluster->node($survivor)->append_conf('postgresql.conf', "paxoskv.suspend_at = 'after_forced_jump'");
+$cluster->start($survivor);
+$cluster->wait_for('the jump', sub { slurp_file($cluster->node($survivor)->logfile) =~ /suspended at step "after_forced_jump"/ });
+$cluster->kill($survivor);
+$cluster->node($survivor)->append_conf('postgresql.conf', "paxoskv.suspend_at = ''");
+$cluster->start($survivor);
+$cluster->wait_for('writes', sub { $cluster->try($survivor, q{SELECT paxos_put('after', 'all')})->{ok} });
+$cluster->kill($survivor);
+$cluster->start($survivor);
+is($cluster->query($survivor, q{SELECT paxos_get('last'), paxos_get('after')}), 'word|all', 'crashes around the jump lose nothing');
 done_testing();

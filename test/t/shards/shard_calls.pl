@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Shards;
+use PaxosKV::Wire;
 use Test::More;
 
 my $store = PaxosKV::Shards->new(shards => 3, join => 0);
@@ -128,7 +129,14 @@ subtest 'watches' => sub {
 	my $now = on('c', 'SELECT paxos_sync()');
 	my $watcher = $store->shard('c')->client(1);
 	$watcher->send("SELECT kind FROM paxos_watch($now, 'k01', '1 h', 'users');");
+	my $stream = PaxosKV::Wire->new($store->shard('b')->node(1));
+	my $events = sub { my @kinds; push @kinds, unpack 'x2 N/a', $_->[1] for grep { $_->[0] eq 'D' } map { [ $stream->read_message ] } 1 .. $_[0]; "@kinds" };
+	$stream->send(PaxosKV::Wire::query("SELECT kind FROM paxos_watch_stream($seen, '{k01,k000}', '1 h', 'users')"));
+	is($events->(2), 'put', 'a stream from another shard');
 	on('a', "SELECT paxos_move_range('b', 'users')");
+	is($events->(2), 'clear put', '... follows a move to its own');
+	on('a', "SELECT paxos_put('k01', 'watched', 'users')");
+	is($events->(1), 'put', '... and goes on');
 	is("@{ ($store->shard('c')->answers_of($watcher))[0]{rows} }", 'clear put', 'a waiting watcher follows the move, and gets a listing');
 	everywhere($watch, 'clear put|watched', 'as does any watch from before the move');
 };

@@ -21,6 +21,7 @@ typedef size_t Size;
 #define Min(a, b) ((a) < (b) ? (a) : (b))
 #define Max(a, b) ((a) > (b) ? (a) : (b))
 #define CHECK_FOR_INTERRUPTS()
+#define pg_usleep(microseconds)
 #define MAXALIGN(length) (((uintptr_t) (length) + 7) & ~(uintptr_t) 7)
 
 /* The program has these. */
