@@ -57,7 +57,7 @@
  */
 #define CLEANUP_ROWS_MIN 1000
 #define CLEANUP_ROWS_MAX 10000
-#define CLEANUP_ROWS_PER_MS 20
+#define CLEANUP_ROWS_PER_MS 10
 
 typedef struct LeaseWorker
 {
