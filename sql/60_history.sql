@@ -46,6 +46,14 @@ SELECT (SELECT count(*) FROM paxos_as_of(revision, prefix => 'c/', partition => 
 SELECT paxos_put('c/' || repeat(chr(1), 1021), 'long', 'h') > 0, paxos_delete('c/' || repeat(chr(1), 1021), 'h');
 SELECT length(key), kind, value FROM paxos_history('c/' || repeat(chr(1), 1021), partition => 'h');
 
+-- a read of one key does not walk through its versions
+SELECT min(paxos_put('c/often', i, 'h')) AS first FROM generate_series(1, 100) AS i \gset
+BEGIN;
+SELECT pg_stat_get_xact_tuples_returned('paxoskv.kv_key'::regclass) AS entries \gset
+SELECT value FROM paxos_as_of(:first, 'c/often', partition => 'h');
+SELECT pg_stat_get_xact_tuples_returned('paxoskv.kv_key'::regclass) - :entries < 20 AS few_index_entries;
+COMMIT;
+
 -- errors
 \set VERBOSITY sqlstate
 SELECT paxos_as_of(:before - 1, 'c/old', partition => 'h');

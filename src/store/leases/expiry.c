@@ -156,6 +156,17 @@ static void thin_own_marks(void)
 	expiry.capacity = 2 * n + 1024;
 }
 
+void expiry_add_mark(struct lease_mark mark)
+{
+	Marks *own = &expiry.own;
+
+	if (own->n > 0 && own->marks[own->n - 1].through >= mark.through)
+		return;
+	if (own->n == expiry.capacity)
+		thin_own_marks();
+	own->marks[own->n++] = mark;
+}
+
 void expiry_mark(struct lease_mark now, bool leads)
 {
 	Marks *own = &expiry.own;
@@ -171,12 +182,8 @@ void expiry_mark(struct lease_mark now, bool leads)
 		expiry.noted_file = InvalidOid;
 		expiry.has_times = false;
 	}
-	else if (own->n == 0 || own->marks[own->n - 1].through < now.through)
-	{
-		if (own->n == expiry.capacity)
-			thin_own_marks();
-		own->marks[own->n++] = now;
-	}
+	else
+		expiry_add_mark(now);
 	/* A follower may apply a write long after it was made, and then notes too late a time. */
 	expiry.has_times &= leads;
 	if (leads || OidIsValid(expiry.noted_file) || (table = store_try_open_table("kv")) == NULL)

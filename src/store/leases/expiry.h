@@ -9,6 +9,8 @@
 #include "store/leases/cluster_clock.h"
 
 /* On every node: that revision had been applied here when the keeper's own clock showed that time. */
+extern void expiry_add_mark(struct lease_mark mark);
+/* The same for the last mark of a turn, which has its time. */
 extern void expiry_mark(struct lease_mark now, bool leads);
 
 /* The others are for the leader.  Returns for how long there may have been keys with a TTL, or 0 if there are none. */

@@ -49,8 +49,10 @@
 /* So many leases are ended in one command, and none more once it has so many bytes: the last one may add 2.5 MB. */
 #define BATCH 100
 #define BATCH_BYTES (1u << 20)
-/* K1: the clock takes a step this often, also while the keeper waits. */
-#define PULSE_MS (LEASE_STEP_MAX_MS / 4)
+/* K1: the clock takes a step this often, also while the keeper waits.  Keys with a TTL need finer marks. */
+#define PULSE_MS (LEASE_STEP_MAX_MS / 2)
+#define MARK_PULSE_MS 100
+#define PULSE_MARKS 16
 /*
  * K17: how many small rows a command of cleanup may delete.  The least delays other writes by a few milliseconds.  If these make the turns
  * long, cleanup keeps its rate by deleting more in each.
@@ -89,23 +91,39 @@ static struct
 	TimeoutId timer;
 	struct lease_clock clock;
 	bool leads;
+	uint32 generation; /* of the expiry board, before the first of these marks */
+	int n_marks;
+	struct lease_mark marks[PULSE_MARKS];
 } pulse;
 
+/* K12: without these marks, a TTL would begin only with the next turn. */
 static void handle_pulse(void)
 {
+	uint64 applied = client_applied_revision();
+
 	lease_turn(&pulse.clock, clock_ms(),
 			   pulse.leads && pg_atomic_read_u32(&paxos_shared->admission) != ADMIT_NO_QUORUM);
+	if (pulse.n_marks < PULSE_MARKS)
+		pulse.marks[pulse.n_marks++] = (struct lease_mark){applied, pulse.clock.time_ms};
 }
 
 static void advance_clock(LeaseWorker *worker)
 {
+	int every_ms = expiry_board_is_in_use() ? MARK_PULSE_MS : PULSE_MS;
+	int n_marks;
+
 	disable_timeout(pulse.timer, false);
+	n_marks = pulse.generation == expiry_board_generation() ? pulse.n_marks : 0;
+	pulse.n_marks = 0;
+	pulse.generation = expiry_board_generation();
+	for (int i = 0; i < n_marks; i++)
+		expiry_add_mark(pulse.marks[i]);
 	pulse.clock.tick_revision = worker->clock.tick_revision;
 	pulse.clock.ticked_ms = worker->clock.ticked_ms;
 	lease_turn(&pulse.clock, clock_ms(), worker->leads);
 	worker->clock = pulse.clock;
 	pulse.leads = worker->leads;
-	enable_timeout_every(pulse.timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), PULSE_MS), PULSE_MS);
+	enable_timeout_every(pulse.timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), every_ms), every_ms);
 }
 
 /* ---------------------------------------------------------------- connections of this node */
