@@ -4,18 +4,23 @@
 import java.nio.charset.StandardCharsets;
 import java.sql.*;
 import java.util.*;
+import java.util.regex.*;
 import org.postgresql.PGConnection;
 
 public class Watch {
-    // COPY takes no parameters.  Hexadecimal keys and values spare us its escape sequences.
-    static final String WATCH = "COPY (SELECT kind, revision, encode(convert_to(key, 'UTF8'), 'hex'), encode(convert_to(value, 'UTF8'), 'hex'), seen"
-            + " FROM paxos_watch_stream(%s, ARRAY['flags/'], '5 s')) TO STDOUT";
+    // COPY takes no parameters.
+    static final String WATCH = "COPY (SELECT kind, revision, key, value, seen FROM paxos_watch_stream(%s, ARRAY['flags/'], '5 s')) TO STDOUT";
+    static final Pattern ESCAPE = Pattern.compile("\\\\(.)");
     static final String NULL = "\\N";
     static final Map<String, String> flags = new TreeMap<>();
     static Long after = null;
 
-    static String text(String hex) {
-        return new String(HexFormat.of().parseHex(hex), StandardCharsets.UTF_8);
+    // Decodes a field of COPY's text format.
+    static String text(String field) {
+        return ESCAPE.matcher(field).replaceAll(escape -> {
+            int i = "bfnrtv".indexOf(escape.group(1));
+            return Matcher.quoteReplacement(i < 0 ? escape.group(1) : "\b\f\n\r\t\013".substring(i, i + 1));
+        });
     }
 
     static void watch(Connection node) throws SQLException {

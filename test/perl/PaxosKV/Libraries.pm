@@ -131,7 +131,8 @@ sub lost_replies
 	my @direct = map { PaxosKV::Recipes::socket_url($cluster->node($_)) } others($head), $head;
 	my @moved = start('moved', 'write', 'SELECT misbehave(' . increment('moved') . ')', [ url($head, 'silent'), url($follower) ]);
 	my @invalid = start('invalid', 'write', "SELECT paxos_increment('', request_id => \$1)", urls_from($follower), node_timeout => 60);
-	my @superusers = start('superuser', 'write', 'SELECT ' . increment('superuser'), \@direct);
+	# With its own request ID, the write is the first statement that a standby refuses.
+	my @superusers = start('superuser', 'write', 'SELECT ' . increment('superuser'), \@direct, request_ids => \@languages);
 	each_is([ finish(@moved) ], 'value 1', 'a write whose reply is lost returns its result from the next node');
 	each_is(values_of('moved'), 1, '... and has one effect');
 	each_is([ finish(@invalid) ], 'error 22023', 'an invalid write fails with its SQLSTATE');
