@@ -138,3 +138,16 @@ SELECT paxos_lease_put(:worker, 'job/a', '') > 0 AS put, paxos_lease_put(:worker
 \set VERBOSITY sqlstate
 SELECT paxos_lease_put(:worker, 'job/b', '');
 SELECT paxos_end_lease(:worker), paxos_get('job/2'), paxos_delete_prefix('job/');
+
+-- A transaction that defeats its own check is not told to retry.
+SELECT paxos_lease('1 h') AS lease \gset
+SELECT paxos_lease_put(:lease, 'own/count', '1') > 0 AS put;
+SET paxoskv.in_transaction = 'join';
+BEGIN;
+SELECT paxos_increment('own/count'), paxos_end_lease(:lease);
+COMMIT;
+BEGIN;
+SELECT paxos_put('own/count', '1');
+COMMIT AND CHAIN;
+ROLLBACK;
+RESET paxoskv.in_transaction;

@@ -62,3 +62,12 @@ SELECT holds('9', '>', '49') AS number, holds('9', '>', '"49"') AS string, holds
 SELECT agrees FROM paxos_verify();
 SELECT paxos_clear('ttl');
 DROP FUNCTION hours, holds;
+
+-- Both the key and the TTL can be named, and a TTL in the place of the partition is pointed out.
+SELECT paxos_increment(key => 'named', ttl => '1 hour'), paxos_increment(ttl => '1 hour', by => 2, key => 'named'), paxos_increment(key => 'named');
+SELECT paxos_ttl('named') > '59 min' AS expires, paxos_delete('named');
+SELECT paxos_increment(ttl => '1 hour');
+SET client_min_messages = warning;
+SELECT paxos_put('k', 'v', '2024') > 0, paxos_put('k', 'v', '7 dwarfs') > 0, paxos_put('k', 'v', '5 Min') > 0;
+SELECT paxos_clear('2024'), paxos_clear('7 dwarfs'), paxos_clear('5 Min');
+RESET client_min_messages;

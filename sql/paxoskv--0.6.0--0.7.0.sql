@@ -17,21 +17,17 @@ COMMENT ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, tex
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) FROM PUBLIC;
 
--- paxosctl prefers the new function, so it goes to every role that may call the old one.
-DO $$
-DECLARE
-	role_name pg_catalog.text;
-BEGIN
-	FOR role_name IN
-		SELECT CASE WHEN a.grantee OPERATOR(pg_catalog.=) 0 THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::pg_catalog.text END
-		FROM pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS a
-		WHERE p.oid OPERATOR(pg_catalog.=) '@extschema@.paxos_watch(bigint, text, interval, text, text)'::pg_catalog.regprocedure
-	LOOP
-		EXECUTE pg_catalog.format('GRANT EXECUTE ON FUNCTION %s TO %s',
-			'@extschema@.paxos_watch_stream(bigint, text[], interval, text, text)'::pg_catalog.regprocedure, role_name);
-	END LOOP;
-END
-$$;
+-- This one is for calls that name both the key and the TTL.  In that order, its parameters compete for no other call.
+CREATE FUNCTION @extschema@.paxos_increment(
+	ttl interval, by bigint DEFAULT 1, partition text DEFAULT 'default', request_id text DEFAULT NULL, key text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_increment_by_names'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_increment(interval, bigint, text, text, text) IS
+	'adds to the integer in a key, gives it this ttl unless it has one, and returns the sum; by default takes effect immediately and is not undone by ROLLBACK';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_increment(interval, bigint, text, text, text) FROM PUBLIC;
 
 CREATE FUNCTION paxoskv.read_stat_failover()
 RETURNS TABLE (expected_ms bigint, replay_ms bigint, awaited_id integer)
@@ -62,7 +58,6 @@ COMMENT ON FUNCTION @extschema@.paxos_as_of_time(timestamptz, text, text, text, 
 	'returns the rows of a key, a prefix or a range as they were at a time; ignores the transaction''s snapshot';
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION @extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text) TO paxoskv_reader;
 
 CREATE FUNCTION paxoskv.read_join_state()
 RETURNS text
@@ -137,3 +132,25 @@ REVOKE ALL ON FUNCTION paxoskv.configure(text[], text[], bigint), paxoskv.restar
 REVOKE ALL ON paxoskv.shared_configuration, paxoskv.stat_configuration FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_stat_configuration() TO pg_monitor;
 GRANT SELECT ON paxoskv.stat_configuration TO pg_monitor;
+
+-- Each new function on keys goes to the roles that may call its older form.  paxosctl prefers the new ones.
+DO $$
+DECLARE
+	statement pg_catalog.text;
+BEGIN
+	FOR statement IN
+		SELECT pg_catalog.format('GRANT EXECUTE ON FUNCTION %s TO %s', f.newer::pg_catalog.regprocedure,
+			CASE WHEN a.grantee OPERATOR(pg_catalog.=) 0 THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::pg_catalog.text END)
+		FROM (VALUES
+			('@extschema@.paxos_watch(bigint, text, interval, text, text)', '@extschema@.paxos_watch_stream(bigint, text[], interval, text, text)'),
+			('@extschema@.paxos_as_of(bigint, text, text, text, text, text, text)',
+				'@extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text)'),
+			('@extschema@.paxos_increment(paxoskv.key_text, bigint, text, text, interval)',
+				'@extschema@.paxos_increment(interval, bigint, text, text, text)')) AS f (older, newer),
+			pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS a
+		WHERE p.oid OPERATOR(pg_catalog.=) f.older::pg_catalog.regprocedure
+	LOOP
+		EXECUTE statement;
+	END LOOP;
+END
+$$;

@@ -2034,6 +2034,18 @@ RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_increment'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+-- This one is for calls that name both the key and the TTL.  In that order, its parameters compete for no other call.
+CREATE FUNCTION @extschema@.paxos_increment(
+	ttl interval, by bigint DEFAULT 1, partition text DEFAULT 'default', request_id text DEFAULT NULL, key text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_increment_by_names'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_increment(interval, bigint, text, text, text) IS
+	'adds to the integer in a key, gives it this ttl unless it has one, and returns the sum; by default takes effect immediately and is not undone by ROLLBACK';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_increment(interval, bigint, text, text, text) FROM PUBLIC;
+
 CREATE FUNCTION @extschema@.paxos_ttl(key text, partition text DEFAULT 'default', consistency text DEFAULT NULL)
 RETURNS interval
 AS 'MODULE_PATHNAME', 'paxos_ttl'

@@ -22,7 +22,9 @@
 #include "storage/lmgr.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/datetime.h"
 #include "utils/fmgroids.h"
+#include "utils/formatting.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -223,6 +225,26 @@ void sql_operation_set_value(struct operation *operation, TextArgument value)
 	operation->value_length = value.length;
 }
 
+/* A plain string after the value is a partition, so a key that was meant to expire would stay, and no read would find it. */
+void sql_warn_of_ttl_as_partition(TextArgument partition)
+{
+	static bool told = false;
+	char *name;
+	int digits;
+	int unit;
+
+	if (told || partition.length == 0 || !isdigit((unsigned char) partition.data[0]))
+		return;
+	name = asc_tolower(partition.data, partition.length);
+	digits = (int) strspn(name, "0123456789. ");
+	if (name[digits] == '\0' || DecodeUnits(0, name + digits, &unit) != UNITS)
+		return;
+	told = true;
+	ereport(WARNING, (errmsg("\"%.*s\" is taken as the name of a partition, not as a TTL",
+							 (int) partition.length, partition.data),
+					  errhint("To let the key expire, pass ttl => '%s'.", name)));
+}
+
 struct operation sql_put_arguments(FunctionCallInfo fcinfo, ValueArgument value_argument, int value_position,
 								   TextArgument *request_id)
 {
@@ -237,6 +259,8 @@ struct operation sql_put_arguments(FunctionCallInfo fcinfo, ValueArgument value_
 	sql_operation_set_value(&operation, value);
 	if (has_ttl)
 		operation.ttl_ms = sql_ttl_argument(fcinfo, value_position + 1);
+	else
+		sql_warn_of_ttl_as_partition(partition);
 	sql_notice_empty_partition(partition, has_ttl ? "key, value, ttl, partition, request_id"
 										  : value_position == 1
 											  ? "key, value, partition, request_id"

@@ -27,6 +27,7 @@ PG_FUNCTION_INFO_V1(paxos_put);
 PG_FUNCTION_INFO_V1(paxos_put_any);
 PG_FUNCTION_INFO_V1(paxos_delete);
 PG_FUNCTION_INFO_V1(paxos_increment);
+PG_FUNCTION_INFO_V1(paxos_increment_by_names);
 PG_FUNCTION_INFO_V1(paxos_delete_prefix);
 PG_FUNCTION_INFO_V1(paxos_delete_range);
 PG_FUNCTION_INFO_V1(paxos_clear);
@@ -59,10 +60,10 @@ Datum paxos_put_any(PG_FUNCTION_ARGS)
 	return put_argument(fcinfo, sql_any_argument);
 }
 
-Datum paxos_increment(PG_FUNCTION_ARGS)
+static Datum increment(FunctionCallInfo fcinfo, int key_position, int ttl_position)
 {
 	struct operation operation = {.kind = OPERATION_INCREMENT};
-	TextArgument key = sql_text_argument(fcinfo, 0, "key");
+	TextArgument key = sql_text_argument(fcinfo, key_position, "key");
 	TextArgument partition = sql_text_argument(fcinfo, 2, "partition");
 	TextArgument request_id = sql_request_id_argument(fcinfo, 3);
 	char amount[MAXINT8LEN + 1];
@@ -73,7 +74,9 @@ Datum paxos_increment(PG_FUNCTION_ARGS)
 	client_check_may_write("paxos_increment()");
 	sql_require_argument(fcinfo, 1, "by");
 	if (PG_NARGS() > 4)
-		operation.ttl_ms = sql_ttl_argument(fcinfo, 4);
+		operation.ttl_ms = sql_ttl_argument(fcinfo, ttl_position);
+	else
+		sql_warn_of_ttl_as_partition(partition);
 	sql_operation_set_checked_key(&operation, partition, key);
 	sql_operation_set_value(&operation,
 							(TextArgument){amount, (uint32) pg_lltoa(PG_GETARG_INT64(1), amount)});
@@ -81,6 +84,16 @@ Datum paxos_increment(PG_FUNCTION_ARGS)
 	if (!client_next_detail(&result, &at, &sum))
 		elog(ERROR, "increment has no result");
 	PG_RETURN_INT64(pg_strtoint64(pnstrdup(sum.row.value, sum.row.value_length)));
+}
+
+Datum paxos_increment(PG_FUNCTION_ARGS)
+{
+	return increment(fcinfo, 0, 4);
+}
+
+Datum paxos_increment_by_names(PG_FUNCTION_ARGS)
+{
+	return increment(fcinfo, 4, 0);
 }
 
 Datum paxos_delete(PG_FUNCTION_ARGS)

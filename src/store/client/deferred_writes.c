@@ -53,6 +53,7 @@ static struct
 	HTAB *checked; /* of CheckedKey, or NULL; unlike "seen", it survives a rollback to a savepoint */
 	SubTransactionId first_call; /* of the earliest call outside an attempt that is not rolled back, if any */
 	bool in_attempt;
+	bool has_deleted_checked; /* the transaction itself has deleted a key that it has to check */
 	uint32 first; /* the first operation of the attempt, which sees no earlier ones; otherwise 0 */
 } joined;
 
@@ -381,6 +382,20 @@ List *deferred_writes_checks(const char *partition, const char *key)
 								 (uint32) strlen(key)))
 			checks = lappend(checks, &joined.operations[i]);
 	return checks;
+}
+
+void deferred_writes_note_deleted(const struct operation *operations, uint32 n)
+{
+	for (uint32 i = 0; i < n && joined.n > 0 && !joined.has_deleted_checked; i++)
+		joined.has_deleted_checked =
+			operations[i].kind == OPERATION_DELETE &&
+			deferred_writes_checks(pnstrdup(operations[i].partition, operations[i].partition_length),
+								   pnstrdup(operations[i].key, operations[i].key_length)) != NIL;
+}
+
+bool deferred_writes_have_deleted_checked(void)
+{
+	return joined.has_deleted_checked;
 }
 
 void deferred_writes_supersede(const struct operation *put, const List *checks, uint64 revision)

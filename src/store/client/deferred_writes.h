@@ -38,6 +38,9 @@ extern void deferred_writes_append(const struct operation *operations, uint32 n_
 
 /* The operations by which COMMIT is going to check this key.  They last until the next deferred call. */
 extern List *deferred_writes_checks(const char *partition, const char *key);
+/* Notes the deletes of a lease's end, which has taken effect immediately.  If COMMIT has to check one of those keys, it can never succeed. */
+extern void deferred_writes_note_deleted(const struct operation *operations, uint32 n);
+extern bool deferred_writes_have_deleted_checked(void);
 /* Drops the waiting writes of a key that a later put has written immediately.  The checks that it has passed now expect its revision. */
 extern void deferred_writes_supersede(const struct operation *put, const List *checks, uint64 revision);
 

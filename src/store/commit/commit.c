@@ -54,10 +54,11 @@ bool commit_is_replicated(const PlannedStmt *command)
 		!IsTransactionBlock() || IsAbortedTransactionBlockState())
 		return false;
 	if (statement->chain)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot use COMMIT AND CHAIN in a transaction that changed multi-writer tables"),
-				 errhint("Use COMMIT followed by BEGIN.")));
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot use COMMIT AND CHAIN in a transaction that %s",
+							   rows_held() == ROWS_CHANGED ? "changed multi-writer tables"
+														   : "has deferred writes of keys"),
+						errhint("Use COMMIT followed by BEGIN.")));
 	return true;
 }
 
@@ -81,6 +82,13 @@ static WriteSet take_change(CommitAddition add_writes)
 	read_set_check_keys();
 	add_writes();
 	writes = deferred_writes_operations(&n_writes);
+	/* As a conflict, this would be retried forever. */
+	if (n_writes > 0 && deferred_writes_have_deleted_checked())
+		ereport(ERROR, (errcode(ERRCODE_INVALID_TRANSACTION_STATE),
+						errmsg("cannot commit a transaction that has ended a lease on which it depends"),
+						errdetail("It has checked that lease or read one of its keys. The lease has ended, "
+								  "and nothing else was changed."),
+						errhint("Call paxos_end_lease() after COMMIT.")));
 	write_set_add(&change, writes, n_writes);
 	return change;
 }

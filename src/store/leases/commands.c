@@ -483,6 +483,27 @@ void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renew
 		(void) put_terms(change, key, (struct lease_terms){.ttl_ms = 1});
 }
 
+/*
+ * Every use of a lease requires that its row has the create revision that is its number, so a new row fails them all, even those that are on
+ * their way.  The place in the queue and the keys stay.  If the caller does not end them, the keeper does when the new TTL has run out.
+ */
+void lease_change_close(LeaseChange *change, const Lease *lease)
+{
+	Lease closed = *lease;
+	char key[LEASE_KEY_MAX];
+
+	closed.terms.ttl_ms = (uint64) paxoskv_election_timeout;
+	closed.terms.node_id = 0;
+	lease_key(key, lease->name);
+	lease_change_require(lease_change_add(change, OPERATION_DELETE, key), PRECONDITION_CREATE_REVISION,
+						 lease->number);
+	(void) lease_change_renew(change, &closed);
+	lease_number_key(key, lease->number);
+	(void) lease_change_add(change, OPERATION_DELETE, key);
+	if (closed.terms.lock_length > 0)
+		lease_change_place(change, &closed);
+}
+
 void lease_change_use(LeaseChange *change, const Lease *lease, uint8 branch)
 {
 	char key[LEASE_KEY_MAX];

@@ -9,6 +9,8 @@
 
 #include "pg_compat.h"
 #include "store/client/command.h"
+#include "store/client/deferred_writes.h"
+#include "store/client/errors.h"
 #include "libs/command/shards.h"
 #include "store/features/features.h"
 #include "store/leases/lease.h"
@@ -295,13 +297,65 @@ void lease_renew_many(Lease *leases, uint32 n)
 	}
 }
 
-/* The command names all keys, so that privileges and intents apply to them.  It is built again if they change meanwhile (K14). */
+/* ---------------------------------------------------------------- its end */
+
+static bool submit_end(LeaseChange *change, const LeaseRequest *request)
+{
+	if (!lease_change_submit_once(change, request).succeeded)
+		return false;
+	deferred_writes_note_deleted(change->operations, change->n);
+	return true;
+}
+
+/* This can only be repeated for a key that is written without the lease meanwhile, which happens once to each. */
+static void end_closed(const char *name)
+{
+	for (bool exists = true; exists;)
+	{
+		LeaseChange change = {.is_exempt = true};
+		Lease lease;
+
+		CHECK_FOR_INTERRUPTS();
+		PushActiveSnapshot(GetLatestSnapshot());
+		if ((exists = lease_find_named(name, &lease)))
+			lease_change_end(&change, &lease, false);
+		PopActiveSnapshot();
+		if (exists && submit_end(&change, LEASE_NO_REQUEST))
+			return;
+	}
+}
+
+/* Closing has decided the lease's end, so no error may say that the call had no effect. */
+static void finish_closing(const char *name, uint64 number)
+{
+	MemoryContext context = CurrentMemoryContext;
+	char why[256];
+
+	PG_TRY();
+	{
+		end_closed(name);
+	}
+	PG_CATCH();
+	{
+		client_error_as_sentence(context, why, sizeof(why));
+		ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+						errmsg("lease %llu has ended, but its keys and its lock may still exist",
+							   (unsigned long long) number),
+						errdetail_internal("%s", why), errhint("They are deleted automatically.")));
+	}
+	PG_END_TRY();
+}
+
+/*
+ * K14.  The command names all keys, so that privileges and intents apply to them.  It fails if one was attached meanwhile, and a busy holder
+ * could keep that up forever.  So the second attempt closes the lease first.
+ */
 bool lease_end(uint64 number, const LeaseRequest *request)
 {
 	ClientResult first = {0};
 	Lease lease;
 
-	while (lease_look_up(number, &lease))
+	for (bool closes = false; lease_look_up(number, &lease); closes = true)
 	{
 		LeaseChange change = {0};
 
@@ -309,12 +363,17 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 		if (lease_find(number, &lease))
 		{
 			lease_change_authorize_end(&change, &lease);
-			lease_change_end(&change, &lease, false);
+			if (closes)
+				lease_change_close(&change, &lease);
+			else
+				lease_change_end(&change, &lease, false);
 		}
 		PopActiveSnapshot();
-		if (change.n > 0 && lease_change_submit_once(&change, request).succeeded)
+		if (change.n > 0 && submit_end(&change, request))
 		{
 			(void) release_holds(lease.name);
+			if (closes)
+				finish_closing(lease.name, number);
 			return true;
 		}
 		CHECK_FOR_INTERRUPTS();

@@ -91,6 +91,19 @@ $lease = value($client, q{SELECT paxos_lease('1 h')});
 end_despite($lease, qq{SELECT paxos_txn('[]', '[{"op": "put", "key": "raced/txn", "value": "", "lease": $lease}]', '[]')});
 is(value($client, q{SELECT count(*) FROM paxos_prefix('raced/')}), 0, 'no key has outlived its lease');
 
+$token = $cluster->query(1, q{SELECT paxos_lock('busy', '1 h')});
+my @holders = map { $cluster->patient_client(1) } 1 .. 4;
+$_->send("DO \$\$ BEGIN LOOP PERFORM paxos_lease_put($token, 'busy/' || (random() * 500)::int, ''); END LOOP; END \$\$") for @holders;
+$waiters[0]->send(q{SELECT paxos_lock('busy')});
+wait_for_queue('busy', 2);
+$cluster->wait_for('the holders to write', sub { $cluster->query(1, "SELECT paxos_sync() > $token + 100") eq 't' });
+my $commands = commands(2);
+is($cluster->query(2, "SELECT paxos_end_lease($token, 'break'), paxos_end_lease($token, 'break')"), 't|t', 'a busy lock can be broken');
+cmp_ok(commands(2) - $commands, '<=', 3, '... with three commands at most');
+is(join(' ', map { $_->{state} } $cluster->answers_of($waiters[0], @holders)), '00000 42704 42704 42704 42704', '... and passes on');
+is($cluster->query(1, "SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'busy/%' OR create_revision = $token"), 0, '... leaving no row behind');
+value($waiters[0], q{SELECT paxos_unlock('busy')});
+
 # ---------------------------------------------------------------- finding a lease among many
 
 value($client, q{SELECT count(paxos_lease_put(paxos_lease('1 h'), 'sessions/' || i, '')) FROM generate_series(1, 300) AS i});
