@@ -1,6 +1,6 @@
 // Clients on all nodes of a cluster read, write and swap values of a few rows of a replicated table, and of a few keys, while
 // somebody breaks the cluster (./run); then the history of it must be linearizable. They also run transactions on lists, which
-// must be serializable (lists.go), and use keys that expire (expiring.go). They use the simple and the extended protocol, and some of their statements time out or are
+// must be serializable (lists.go), and use keys that expire (expiring.go), which streams watch (streams.go). They use the simple and the extended protocol, and some of their statements time out or are
 // canceled: one that is then reported as refused must have had no effect.
 //
 //	histories SECONDS PAGE PORT...    the servers' ports; the rest comes from the environment, as for psql
@@ -335,9 +335,17 @@ func run(seconds int, page string, ports []string) error {
 			return err
 		}
 		numbers = append(numbers, uint16(port))
+	}
+	ctx, stopStreams := context.WithCancel(context.Background())
+	defer stopStreams()
+	streams, err := startStreams(ctx, numbers)
+	if err != nil {
+		return err
+	}
+	for _, port := range numbers {
 		for range clientsOfNode {
 			all.Go(func() {
-				c := &client{history: h, id: int(clients.Add(1)), port: uint16(port), known: map[string]bool{}}
+				c := &client{history: h, id: int(clients.Add(1)), port: port, known: map[string]bool{}}
 				c.run(h.begun.Add(time.Duration(seconds) * time.Second))
 			})
 		}
@@ -354,6 +362,11 @@ func run(seconds int, page string, ports []string) error {
 	if len(versions) < seconds {
 		return fmt.Errorf("%d versions of expiring keys are too few to say anything", len(versions))
 	}
+	for _, s := range streams {
+		if err := s.check(versions); err != nil {
+			return err
+		}
+	}
 	operations, err := withVersions(h.operations, versions)
 	if err != nil {
 		return err
@@ -361,7 +374,7 @@ func run(seconds int, page string, ports []string) error {
 	if verdict := judge(operations, page); verdict != "" {
 		return errors.New(verdict)
 	}
-	fmt.Printf("linearizable, each row and each key, with %d versions of expiring keys\n", len(versions))
+	fmt.Printf("linearizable, each row and each key, with %d versions of expiring keys, which %d streams have followed\n", len(versions), len(streams))
 	committed, err := judgeLists(h.transactions, false)
 	if err != nil {
 		return err

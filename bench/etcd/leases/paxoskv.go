@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -28,23 +29,17 @@ func (c *paxoskv) put(key, value string) error {
 }
 
 func (c *paxoskv) watch(prefix string, ready func(), told func(value string)) error {
-	after, err := c.ask("SELECT paxos_sync()")
-	ready()
-	for err == nil {
-		var kind string
-		var value *string
-		var seen *int64
-		rows, _ := c.node.Query(context.Background(), "SELECT kind, value, seen FROM paxos_watch($1, $2)", after, prefix)
-		_, err = pgx.ForEachRow(rows, []any{&kind, &value, &seen}, func() error {
-			if kind == "put" {
-				told(*value)
-			}
-			if seen != nil {
-				after = *seen
-			}
-			return nil
-		})
-	}
+	var kind string
+	var value *string
+	ready = sync.OnceFunc(ready)
+	rows, _ := c.node.Query(context.Background(), "SELECT kind, value, seen FROM paxos_watch_stream(paxos_sync(), ARRAY[$1])", prefix)
+	_, err := pgx.ForEachRow(rows, []any{&kind, &value, nil}, func() error {
+		ready()
+		if kind == "put" {
+			told(*value)
+		}
+		return nil
+	})
 	return err
 }
 
