@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "common/ip.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"
 #include "port/pg_bswap.h"
@@ -19,6 +20,7 @@
 #include "utils/memutils.h"
 
 #include "base/host_port.h"
+#include "libs/transport/resolver.h"
 #include "store/catalog/caller.h"
 #include "store/client/command.h"
 #include "store/client/large_delete.h"
@@ -238,19 +240,80 @@ static void pass_on_progress(void *argument, const char *message)
 	RESUME_INTERRUPTS();
 }
 
+/* Returns 0, or a code for gai_strerror().  Not inlined: gcc warns of variables that live across the jump. */
+static pg_noinline int await_lookup(struct resolver *resolver, uint64 deadline, struct address_list *list)
+{
+	struct resolver_answer answer = {.error = EAI_AGAIN};
+
+	while (!resolver_next(resolver, &answer) && clock_ms() < deadline)
+	{
+		(void) WaitLatchOrSocket(MyLatch,
+								 WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | WL_SOCKET_READABLE,
+								 resolver_fd(resolver), HEARTBEAT_MS, compat_wait_event("PaxoskvShard"));
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+	*list = answer.list;
+	return answer.error;
+}
+
+/* libpq's own lookup would block, beyond any deadline or cancel.  Leaves the list empty if libpq needs none.  Returns as above. */
+static int look_up(const char *host, const char *port, uint64 deadline, struct address_list *list)
+{
+	struct address_parts parts;
+	struct address_list numeric;
+	struct resolver *resolver;
+	volatile int error = EAI_AGAIN;
+
+	list->n = 0;
+	strlcpy(parts.port, port, sizeof(parts.port));
+	if (host[0] == '/' || host[0] == '@' ||
+		strlcpy(parts.host, host, sizeof(parts.host)) >= sizeof(parts.host) ||
+		address_numeric(&parts, &numeric) || (resolver = resolver_create()) == NULL)
+		return 0;
+	PG_TRY();
+	{
+		if (resolver_ask(resolver, &parts, 0))
+			error = await_lookup(resolver, deadline, list);
+	}
+	PG_FINALLY();
+	{
+		resolver_destroy(resolver);
+	}
+	PG_END_TRY();
+	return error;
+}
+
+/* libpq takes a name for each address, which it needs for certificates and the password file. */
+static void list_hosts(const struct address_list *list, const char **host, const char **hostaddr)
+{
+	const char *name = *host;
+
+	for (uint32 i = 0; i < list->n; i++)
+	{
+		char number[NI_MAXHOST] = "";
+
+		(void) pg_getnameinfo_all(&list->addresses[i].storage, (int) list->addresses[i].length, number,
+								  sizeof(number), NULL, 0, NI_NUMERICHOST);
+		*hostaddr = i == 0 ? pstrdup(number) : psprintf("%s,%s", *hostaddr, number);
+		*host = i == 0 ? name : psprintf("%s,%s", *host, name);
+	}
+}
+
 /* Later keywords override earlier ones, and the first "dbname" is expanded. */
-static PGconn *start_connection(const char *address)
+static PGconn *start_connection(const char *host, const char *port, const struct address_list *list)
 {
 	const char *keywords[] = {"keepalives_idle",
 							  "keepalives_interval",
 							  "keepalives_count",
 							  "dbname",
 							  "host",
+							  "hostaddr",
 							  "port",
 							  "fallback_application_name",
 							  "client_encoding",
 							  NULL};
-	const char *values[] = {"10", "5", "3", NULL, NULL, NULL, LINK_APPLICATION_NAME, "UTF8", NULL};
+	const char *values[] = {"10", "5", "3", NULL, host, NULL, port, LINK_APPLICATION_NAME, "UTF8", NULL};
 	StringInfoData conninfo;
 
 	initStringInfo(&conninfo);
@@ -259,7 +322,7 @@ static PGconn *start_connection(const char *address)
 		appendStringInfo(&conninfo, "%s%c", *c == '\'' || *c == '\\' ? "\\" : "", *c);
 	appendStringInfo(&conninfo, "' %s", paxoskv_shard_conninfo);
 	values[3] = conninfo.data;
-	(void) split_address(address, &values[4], &values[5]);
+	list_hosts(list, &values[4], &values[5]);
 	return PQconnectStartParams(keywords, values, true);
 }
 
@@ -284,13 +347,20 @@ static const char *describe_libpq_error(const Link *link)
 static const char *open_link(Link *link, uint64 deadline)
 {
 	PostgresPollingStatusType status = PGRES_POLLING_WRITING;
+	struct address_list list;
+	const char *host;
+	const char *port;
+	int error;
 
 	if (!is_valid_conninfo())
 		return "paxoskv.shard_conninfo is not a valid list of keyword=value pairs";
+	(void) split_address(list_nth(link->addresses, link->current), &host, &port);
+	if ((error = look_up(host, port, deadline, &list)) != 0)
+		return psprintf("could not translate host name \"%s\" to address: %s", host, gai_strerror(error));
 	if (link->conninfo != NULL)
 		pfree(link->conninfo);
 	link->conninfo = MemoryContextStrdup(TopMemoryContext, paxoskv_shard_conninfo);
-	link->connection = start_connection(list_nth(link->addresses, link->current));
+	link->connection = start_connection(host, port, &list);
 	if (link->connection != NULL)
 		ReserveExternalFD();
 	link->state = LINK_CALLING;
