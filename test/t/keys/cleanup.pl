@@ -77,10 +77,10 @@ subtest 'a backlog of expired keys' => sub {
 		  . "'value', 1, 'ttl', 4)) FROM generate_series(1, 3000) AS i), '[]') FROM generate_series(1, 10) AS b");
 	$slow->fault(1, 'sync 1100 pgsql_tmp_log/segment');
 	$slow->wait_for('health to show the backlog', sub { $slow->try(1, $checks)->{out} =~ /^expiry: .* partition "cache" has been behind/ });
-	$slow->query(1, "SELECT paxos_put('code', 1, ttl => '1 s', partition => 'codes'), paxos_lease('1 s')");
 	my $refusal = $slow->try(1, "SET paxoskv.commit_timeout = '1s'; SELECT paxos_txn('[]', (SELECT jsonb_agg(jsonb_build_object('op', 'put', "
 		  . "'partition', 'cache', 'key', i::text, 'value', 1, 'ttl', 1)) FROM generate_series(1, 20000) AS i), '[]')");
 	like("$refusal->{state} $refusal->{err}", qr/^53000 .*faster than expired ones/s, 'a write that adds to it has to wait');
+	$slow->query(1, "SELECT paxos_put('code', 1, ttl => '1 s', partition => 'codes'), paxos_lease('1 s')");
 	$slow->comes_to_show(1, "SELECT (SELECT count(*) FROM paxoskv.kv WHERE partition = 'codes') + (SELECT count(*) FROM paxoskv.leases)", 0,
 		'a key of another partition and a lease expire, although each turn of the keeper is long');
 	cmp_ok($slow->query(1, $left), '>', 0, '... before that backlog is gone');
