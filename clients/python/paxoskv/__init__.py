@@ -145,6 +145,10 @@ class _Nodes:
         try:
             with self.armed(connection.alarm):
                 yield connection
+        except psycopg.OperationalError as error:
+            if error.sqlstate is None and monotonic() >= connection.alarm.deadline:  # libpq would blame the server.
+                raise psycopg.OperationalError("the node has not answered in time") from error
+            raise
         finally:
             is_reusable = (connection.driver.info.transaction_status == psycopg.pq.TransactionStatus.IDLE
                            and monotonic() < connection.alarm.deadline and not stop.is_set())
