@@ -17,6 +17,16 @@ COMMENT ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, tex
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) FROM PUBLIC;
 
+CREATE FUNCTION @extschema@.paxos_request_id(expires boolean)
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxos_request_id'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_request_id(boolean) IS
+	'returns a new request ID; if it expires, a retry is refused once the cluster may have forgotten the ID';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_request_id(boolean) FROM PUBLIC;
+
 -- This one is for calls that name both the key and the TTL.  In that order, its parameters compete for no other call.
 CREATE FUNCTION @extschema@.paxos_increment(
 	ttl interval, by bigint DEFAULT 1, partition text DEFAULT 'default', request_id text DEFAULT NULL, key text DEFAULT NULL)
@@ -142,6 +152,7 @@ BEGIN
 		SELECT pg_catalog.format('GRANT EXECUTE ON FUNCTION %s TO %s', f.newer::pg_catalog.regprocedure,
 			CASE WHEN a.grantee OPERATOR(pg_catalog.=) 0 THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::pg_catalog.text END)
 		FROM (VALUES
+			('@extschema@.paxos_request_id()', '@extschema@.paxos_request_id(boolean)'),
 			('@extschema@.paxos_watch(bigint, text, interval, text, text)', '@extschema@.paxos_watch_stream(bigint, text[], interval, text, text)'),
 			('@extschema@.paxos_as_of(bigint, text, text, text, text, text, text)',
 				'@extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text)'),

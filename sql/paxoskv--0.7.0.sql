@@ -313,6 +313,16 @@ RETURNS jsonb
 AS 'MODULE_PATHNAME', 'paxos_txn'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+CREATE FUNCTION @extschema@.paxos_request_id(expires boolean)
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxos_request_id'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_request_id(boolean) IS
+	'returns a new request ID; if it expires, a retry is refused once the cluster may have forgotten the ID';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_request_id(boolean) FROM PUBLIC;
+
 CREATE FUNCTION @extschema@.paxos_request_id()
 RETURNS text
 AS 'MODULE_PATHNAME', 'paxos_request_id'

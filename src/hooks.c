@@ -46,6 +46,7 @@
 #include "serving/session/process_ids.h"
 #include "serving/session/session.h"
 #include "store/protect/protect.h"
+#include "store/shards/request_id.h"
 #include "store/shards/route.h"
 #include "store/shards/serve.h"
 #include "store/shared/shmem.h"
@@ -631,6 +632,7 @@ void hooks_install(void)
 
 	command_before_effect = session_note_command;
 	command_router = shard_route_command;
+	command_check_id_age = request_id_check_age;
 	shard_dispatch = shard_serve_method;
 	shard_health_method = shard_serve_health;
 	RegisterXactCallback(on_xact_event, NULL);

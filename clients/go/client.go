@@ -112,8 +112,8 @@ func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, a
 	isInDoubt := false
 	err = c.call(ctx, func(ctx context.Context, conn *connection) error {
 		if requestID == "" {
-			// Unlike a UUID, this ID lets paxos_outcome() tell a write that never arrived from a forgotten one.
-			if err := conn.QueryRow(ctx, "SELECT paxos_request_id()").Scan(&requestID); err != nil {
+			// Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
+			if err := conn.QueryRow(ctx, "SELECT paxos_request_id(expires => true)").Scan(&requestID); err != nil {
 				return err
 			}
 		}

@@ -198,8 +198,8 @@ class Client {
     let isInDoubt = false;
     try {
       return await this.#call(async (connection) => {
-        // Unlike a UUID, this ID lets paxos_outcome() tell a write that never arrived from a forgotten one.
-        requestId ||= await connection.value('SELECT paxos_request_id()');
+        // Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
+        requestId ||= await connection.value('SELECT paxos_request_id(expires => true)');
         return connection.value(sql, ...values, requestId).catch((error) => {
           isInDoubt ||= connection.isInDoubt(error);
           throw error;

@@ -199,8 +199,8 @@ class Client:
 
         def attempt(connection: _Connection) -> Any:
             nonlocal request_id, is_in_doubt
-            # Unlike a UUID, this ID lets paxos_outcome() tell a write that never arrived from a forgotten one.
-            request_id = request_id or connection.value("SELECT paxos_request_id()")
+            # Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
+            request_id = request_id or connection.value("SELECT paxos_request_id(expires => true)")
             try:
                 return connection.value(sql, *parameters, request_id)
             except psycopg.Error as error:

@@ -230,7 +230,11 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
  */
 static enum verdict fetch_request_id(struct attempts *attempts, int64_t until, bool *interrupted)
 {
-	static const struct statement question = {.query = {.text = "SELECT @paxos_request_id()"}};
+	/* O7.  The argument came with the same release as that function. */
+	const struct statement question = {
+		.query.text = strstr(attempts->connection->functions, " paxos_watch_stream ") != NULL
+						  ? "SELECT @paxos_request_id(true)"
+						  : "SELECT @paxos_request_id()"};
 	const struct statement *write = attempts->statement;
 	struct attempts asked = {.connection = attempts->connection, .statement = &question};
 	enum verdict verdict;

@@ -121,5 +121,7 @@ Datum paxos_request_id(PG_FUNCTION_ARGS)
 {
 	client_require_preloaded();
 	client_require_database();
-	PG_RETURN_TEXT_P(cstring_to_text(request_id_make()));
+	if (PG_NARGS() > 0)
+		sql_require_argument(fcinfo, 0, "expires");
+	PG_RETURN_TEXT_P(cstring_to_text(request_id_make(PG_NARGS() > 0 && PG_GETARG_BOOL(0))));
 }

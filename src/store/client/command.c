@@ -37,6 +37,7 @@
 int statement_nesting = 0;
 bool statement_is_execute = false;
 ClientResult (*command_router)(const Command *command) = NULL;
+void (*command_check_id_age)(TextArgument id) = NULL;
 void (*command_before_effect)(void) = NULL;
 bool command_holds_forwarded_locks = false;
 int command_retry_limit_ms = 0;
@@ -330,7 +331,10 @@ static bool is_remembered(Submission *submission, uint32 size, ClientResult *res
 	uint8 *bytes;
 
 	if (!client_look_up_request(id, length, &remembered, &submission->stamp))
+	{
+		command_check_id_age((TextArgument){id, length});
 		return false;
+	}
 	bytes = MemoryContextAllocHuge(CurrentMemoryContext, size);
 	encode(submission, bytes, size);
 	entry = (struct paxos_entry){bytes, size};

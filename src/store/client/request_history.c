@@ -295,6 +295,27 @@ static ClientOutcome request_outcome(const char *request_id, uint32 length, uint
 	return remembered.kind == REMEMBERED_GIVEN_UP ? CLIENT_NOT_APPLIED : CLIENT_UNKNOWN;
 }
 
+static uint64 read_newest_dropped(uint64 otherwise)
+{
+	Lookup lookup = look_up("state", NULL, 0);
+	uint64 revision = HeapTupleIsValid(lookup.tuple)
+						  ? (uint64) DatumGetInt64(present(&lookup, STATE_NEWEST_DROPPED))
+						  : otherwise;
+
+	end_lookup(&lookup);
+	return revision;
+}
+
+uint64 client_newest_dropped_request(void)
+{
+	uint64 revision;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	revision = read_newest_dropped(0);
+	PopActiveSnapshot();
+	return revision;
+}
+
 uint64 client_request_unused_after(const char *request_id, uint32 length)
 {
 	struct remembered remembered;
@@ -304,13 +325,7 @@ uint64 client_request_unused_after(const char *request_id, uint32 length)
 	/* An ID that could not be decoded looks like a fence, but has no revision. */
 	if (find_request(request_id, length, &remembered) && remembered.kind != REMEMBERED_COMMAND &&
 		remembered.revision != 0)
-	{
-		Lookup lookup = look_up("state", NULL, 0);
-
-		if (HeapTupleIsValid(lookup.tuple))
-			revision = (uint64) DatumGetInt64(present(&lookup, STATE_NEWEST_DROPPED));
-		end_lookup(&lookup);
-	}
+		revision = read_newest_dropped(PG_UINT64_MAX);
 	PopActiveSnapshot();
 	return revision;
 }

@@ -320,8 +320,6 @@ extern void probe_step(ConsensusWorker *consensus);
 /* ---- consensus/force.c */
 
 extern void force_step(ConsensusWorker *consensus);
-/* Whether this is a new cluster whose table does not know it yet. */
-extern bool force_wants_jump(ConsensusWorker *consensus);
 
 /* ---- consensus/jump.c */
 
@@ -336,6 +334,8 @@ extern void restore_start(ConsensusWorker *consensus);
 /* C16: whether clients must wait for a restore.  Also publishes whether this node lacks the state, and may load it. */
 extern bool restore_is_pending(ConsensusWorker *consensus);
 extern void restore_describe(ConsensusWorker *consensus, char *text, size_t size);
+/* Whether this is a forced new cluster whose table does not know it yet. */
+extern bool force_wants_jump(ConsensusWorker *consensus);
 /* Returns the first slot from "slot" on with a command of a session after that one, or the slot after the log's end. */
 extern uint64 restore_find_command(ConsensusWorker *consensus, uint64 slot, uint64 session);
 

@@ -174,18 +174,3 @@ void force_step(ConsensusWorker *consensus)
 	else
 		begin_new_cluster(consensus, asked, reason);
 }
-
-/* The table still knows the old cluster: it learns of the new one by the stop sign of a jump, which repeats the configuration. */
-bool force_wants_jump(ConsensusWorker *consensus)
-{
-	const MembersBoard *board = &paxos_shared->members;
-	bool other;
-
-	if (controller != NULL || consensus->core == NULL)
-		return false;
-	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	other = board->table_config.n_members > 0 &&
-			!paxos_id_equal(&board->table_config.cluster_id, &consensus->config.cluster_id);
-	LWLockRelease(paxos_shared->status_lock);
-	return other;
-}

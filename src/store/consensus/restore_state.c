@@ -1,5 +1,5 @@
 /*
- * restore_state.c - decides whether the cluster is waiting for a restore, and whether this node may load the backup (C16).
+ * restore_state.c - decides whether the cluster is waiting for a jump or a restore, and whether this node may load the backup (C16).
  */
 #include "postgres.h"
 
@@ -117,6 +117,21 @@ bool restore_is_pending(ConsensusWorker *consensus)
 	if (restores && config_keeps_state(&consensus->config))
 		shmem_wake_apply();
 	return is_pending;
+}
+
+/* C15: the table still knows the old cluster: it learns of the new one by the stop sign of a jump, which repeats the configuration. */
+bool force_wants_jump(ConsensusWorker *consensus)
+{
+	const MembersBoard *board = &paxos_shared->members;
+	bool other;
+
+	if (controller != NULL || consensus->core == NULL)
+		return false;
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	other = board->table_config.n_members > 0 &&
+			!paxos_id_equal(&board->table_config.cluster_id, &consensus->config.cluster_id);
+	LWLockRelease(paxos_shared->status_lock);
+	return other;
 }
 
 void restore_describe(ConsensusWorker *consensus, char *text, size_t size)

@@ -7,6 +7,7 @@
 
 #include "pg_compat.h"
 #include "base/state_hash.h"
+#include "store/client/request_history.h"
 #include "store/shards/request_id.h"
 #include "store/shards/route.h"
 #include "store/shared/clock.h"
@@ -62,7 +63,7 @@ static void update_revisions(const struct shard_directory *directory)
 	}
 }
 
-char *request_id_make(void)
+char *request_id_make(bool expires)
 {
 	const ShardState *state = shard_state();
 	const struct shard_directory *directory = state != NULL ? state->directory : NULL;
@@ -88,7 +89,7 @@ char *request_id_make(void)
 					   id->len + REVISION_BYTES_MAX + RANDOM_PART_BYTES <= COMMAND_REQUEST_ID_MAX;
 		 i++)
 		appendStringInfo(id, ".%llx", (unsigned long long) known.revisions[i]);
-	appendStringInfo(id, ":%016llx%016llx", random[0], random[1]);
+	appendStringInfo(id, "%c%016llx%016llx", expires ? '!' : ':', random[0], random[1]);
 	return id->data;
 }
 
@@ -98,7 +99,8 @@ static uint64 read_field(const char **text)
 	const char *start = *text;
 	size_t length = strspn(start, "0123456789abcdef");
 
-	if (length == 0 || length >= REVISION_BYTES_MAX || (start[length] != '.' && start[length] != ':'))
+	if (length == 0 || length >= REVISION_BYTES_MAX || start[length] == '\0' ||
+		strchr(".:!", start[length]) == NULL)
 		return 0;
 	*text = start[length] == '.' ? start + length + 1 : "";
 	return strtou64(start, NULL, 16);
@@ -115,4 +117,38 @@ bool request_id_is_made_after(TextArgument id, const struct shard_directory *dir
 	for (uint32 i = 0; i <= member; i++)
 		reached = read_field(&rest);
 	return reached != 0 && reached <= PG_INT64_MAX && reached >= revision;
+}
+
+/* The whole form is checked, so that no ID that a client has made up is taken for one of these. */
+static bool is_expiring(TextArgument id)
+{
+	const char *text;
+
+	if (id.length <= 16 + RANDOM_PART_BYTES || id.data[16] != '.' ||
+		id.data[id.length - RANDOM_PART_BYTES] != '!')
+		return false;
+	text = pnstrdup(id.data, id.length);
+	return strspn(text, "0123456789abcdef.!") == id.length;
+}
+
+/* This follows the lookup, so an ID that is dropped in between is refused too.  From the lookup on, O3 covers the command. */
+void request_id_check_age(TextArgument id)
+{
+	const struct shard_directory *directory;
+	uint64 newest_dropped;
+	uint32 member = 0;
+
+	if (!is_expiring(id) || (newest_dropped = client_newest_dropped_request()) == 0)
+		return;
+	directory = shard_state() != NULL ? shard_state()->directory : NULL;
+	while (directory != NULL && member < directory->n_members &&
+		   strcmp(directory->members[member].cluster_id, shard_live_cluster_id()) != 0)
+		member++;
+	if (!request_id_is_made_after(id, directory, member, newest_dropped))
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN), errmsg("the request ID has expired"),
+			 errdetail("This attempt was not applied, but an earlier one may have been: the cluster may have "
+					   "forgotten the ID."),
+			 errhint("Read the data to see whether it took effect. To run it again, use a new request ID.")));
 }

@@ -3,6 +3,7 @@
  *
  * Such an ID is "<origin>.<revision>[.<revision> ...]:<random>", all in hexadecimal.  It has one revision for each shard, in the order of
  * the directory, which that shard had reached before the ID existed.  The origin is a hash that identifies the cluster, or the directory.
+ * An ID that expires (O7) has an exclamation mark instead of the colon.
  */
 #ifndef PAXOSKV_SHARDS_REQUEST_ID_H
 #define PAXOSKV_SHARDS_REQUEST_ID_H
@@ -12,7 +13,9 @@
 #include "store/client/client.h"
 #include "store/shards/rules/directory.h"
 
-extern char *request_id_make(void);
+extern char *request_id_make(bool expires);
+/* For command_check_id_age. */
+extern void request_id_check_age(TextArgument id);
 
 /*
  * Whether the ID proves that it was made when the directory's member had reached that revision.  Without shards, the directory is NULL and
