@@ -47,6 +47,7 @@ static uint64 copy[KEYS];
 static uint64 seen;
 static unsigned wrong;
 static unsigned listings;
+static unsigned digested;
 
 /* ---------------------------------------------------------------- the log */
 
@@ -177,6 +178,29 @@ static bool read_events(uint64 position, uint64 through)
 	return true;
 }
 
+/* H11.  This reader watches everything, so any gap concerns it. */
+static bool read_digest(void)
+{
+	uint64 length;
+	uint64 through;
+	char *events = digest_copy(seen, &length, &through);
+	bool is_complete = events != NULL;
+
+	for (uint64 at = 0; is_complete && at < length; at += ((WatchHead *) (events + at))->length)
+	{
+		const WatchHead *head = (WatchHead *) (events + at);
+
+		if (head->revision <= seen || head->revision > through)
+			continue;
+		is_complete = head->kind != WATCH_GAP && head->kind != WATCH_GAP_IN_PARTITIONS;
+		take(head);
+	}
+	free(events);
+	digested += is_complete;
+	seen = is_complete ? Max(seen, through) : seen;
+	return is_complete;
+}
+
 static void list_all(void)
 {
 	uint64 snapshot = committed;
@@ -195,7 +219,9 @@ static void read_some(void)
 		return;
 	reads = true;
 	through = pg_atomic_read_u64(&watch_ring()->through);
-	if (!watch_find(&cursor, seen) || !read_events(cursor.position, through))
+	if (bug == NO_BUG && rand() % 4 == 0
+			? !read_digest()
+			: !watch_find(&cursor, seen) || !read_events(cursor.position, through))
 		list_all();
 	wrong += memcmp(copy, fold(seen), sizeof(copy)) != 0;
 	reads = false;
@@ -240,6 +266,7 @@ int main(void)
 	watch_attach(memory, true);
 	is_u64(run_worlds(NO_BUG), 0, "every copy is what the log made of the keys");
 	ok(listings > 500, "now and then the ring does not reach back (%u times)", listings);
+	ok(digested > 500, "some answers come from the digest (%u)", digested);
 	ok(run_worlds(NOT_LOOKED_AFTERWARDS) > 0, "found: copies that are taken though the writer was faster");
 	ok(run_worlds(BEGIN_KEPT) > 0, "found: a ring that goes on behind another's table");
 	ok(run_worlds(APPLIED_TOO_EARLY) > 0, "found: a slot that is applied before the ring has its changes");

@@ -212,16 +212,16 @@ bool watch_wait_is_out_of_time(void)
 /* A backend that only waits for its latch would keep its connection slot long after its client has gone. */
 static void sleep_beside_client(long ms)
 {
-	uint32 wait_event = compat_wait_event("PaxoskvWatch");
+	uint32 reason = compat_wait_event("PaxoskvWatch");
 	WaitEvent event;
 
 	if (MyProcPort == NULL || !WaitEventSetCanReportClosed())
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, wait_event);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, reason);
 		return;
 	}
 	ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_CLOSED, NULL);
-	if (WaitEventSetWait(FeBeWaitSet, ms, &event, 1, wait_event) == 0)
+	if (WaitEventSetWait(FeBeWaitSet, ms, &event, 1, reason) == 0)
 		return;
 	if (event.events & WL_POSTMASTER_DEATH)
 		proc_exit(1);
