@@ -65,6 +65,8 @@ DROP FUNCTION hours, holds;
 
 -- Both the key and the TTL can be named, and a TTL in the place of the partition is pointed out.
 SELECT paxos_increment(key => 'named', ttl => '1 hour'), paxos_increment(ttl => '1 hour', by => 2, key => 'named'), paxos_increment(key => 'named');
+SELECT paxos_increment('named', '1', 'default', NULL), paxos_increment('named', '1', 'default', NULL, '1 min');
+PREPARE five AS SELECT paxos_increment($1, $2, $3, $4, $5), paxos_increment($1, $2, ttl => $5), paxos_increment(key => $1, ttl => $5, request_id => $4);
 SELECT paxos_ttl('named') > '59 min' AS expires, paxos_delete('named');
 SELECT paxos_increment(ttl => '1 hour');
 SET client_min_messages = warning;

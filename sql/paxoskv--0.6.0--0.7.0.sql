@@ -27,17 +27,19 @@ COMMENT ON FUNCTION @extschema@.paxos_request_id(boolean) IS
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_request_id(boolean) FROM PUBLIC;
 
--- This one is for calls that name both the key and the TTL.  In that order, its parameters compete for no other call.
+-- This one is for calls that name both the key and the TTL.  It would make untyped calls of the others ambiguous if it had a string where
+-- they have none, so "unused" fills the fifth place.
 CREATE FUNCTION @extschema@.paxos_increment(
-	ttl interval, by bigint DEFAULT 1, partition text DEFAULT 'default', request_id text DEFAULT NULL, key text DEFAULT NULL)
+	ttl interval, by bigint DEFAULT 1, partition text DEFAULT 'default', request_id text DEFAULT NULL, unused interval DEFAULT NULL,
+	key text DEFAULT NULL)
 RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_increment_by_names'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-COMMENT ON FUNCTION @extschema@.paxos_increment(interval, bigint, text, text, text) IS
+COMMENT ON FUNCTION @extschema@.paxos_increment(interval, bigint, text, text, interval, text) IS
 	'adds to the integer in a key, gives it this ttl unless it has one, and returns the sum; by default takes effect immediately and is not undone by ROLLBACK';
 
-REVOKE ALL ON FUNCTION @extschema@.paxos_increment(interval, bigint, text, text, text) FROM PUBLIC;
+REVOKE ALL ON FUNCTION @extschema@.paxos_increment(interval, bigint, text, text, interval, text) FROM PUBLIC;
 
 CREATE FUNCTION paxoskv.read_stat_failover()
 RETURNS TABLE (expected_ms bigint, replay_ms bigint, awaited_id integer)
@@ -157,7 +159,7 @@ BEGIN
 			('@extschema@.paxos_as_of(bigint, text, text, text, text, text, text)',
 				'@extschema@.paxos_as_of_time(timestamptz, text, text, text, text, text, text)'),
 			('@extschema@.paxos_increment(paxoskv.key_text, bigint, text, text, interval)',
-				'@extschema@.paxos_increment(interval, bigint, text, text, text)')) AS f (older, newer),
+				'@extschema@.paxos_increment(interval, bigint, text, text, interval, text)')) AS f (older, newer),
 			pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS a
 		WHERE p.oid OPERATOR(pg_catalog.=) f.older::pg_catalog.regprocedure
 	LOOP

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -109,6 +110,10 @@ func Write[T any](ctx context.Context, c *Client, sql string, args ...any) (T, e
 
 // WriteWithID is [Write] with a request ID of the caller's.
 func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, args ...any) (result T, err error) {
+	// Otherwise the ID might land in another argument, such as the partition.
+	if !strings.Contains(strings.ToLower(sql), "request_id") {
+		return result, errors.New("the statement must pass its last parameter as request_id")
+	}
 	isInDoubt := false
 	err = c.call(ctx, func(ctx context.Context, conn *connection) error {
 		if requestID == "" {

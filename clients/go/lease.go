@@ -110,7 +110,7 @@ func (l *Lease) Held() bool {
 
 // Put writes a key that is deleted when the lease ends, and returns the revision.
 func (l *Lease) Put(ctx context.Context, key, value, partition string) (int64, error) {
-	return Write[int64](ctx, l.client, "SELECT paxos_lease_put($1, $2, $3::text, $4, $5)", l.Token, key, value, partition)
+	return Write[int64](ctx, l.client, "SELECT paxos_lease_put($1, $2, $3::text, $4, request_id => $5)", l.Token, key, value, partition)
 }
 
 // Release ends the lease.  If no node answers, it is left to expire.

@@ -164,6 +164,8 @@ class Nodes {
   /** @param {number} turn @param {Connection} connection */
   #giveBack(turn, connection) {
     connection.setAlarm(Infinity);
+    // An idle connection must not keep the program running.  While it is in use, its alarm does.
+    /** @type {import('node:net').Socket} */ (connection.driver.connection.stream).unref();
     if (!connection.isBroken && turn === this.#turn && this.#idle.length < POOL_SIZE) this.#idle.push(connection);
     else connection.close();
   }
@@ -195,6 +197,8 @@ class Client {
 
   /** @type {api.Client['write']} */
   async write(sql, values = [], { requestId } = {}) {
+    // Otherwise the ID might land in another argument, such as the partition.
+    if (!/request_id/i.test(sql)) throw new TypeError('the statement must pass its last parameter as request_id => ...');
     let isInDoubt = false;
     try {
       return await this.#call(async (connection) => {
@@ -327,7 +331,7 @@ class Lease {
 
   /** @type {api.Lease['put']} */
   put(key, value, partition = 'default') {
-    return this.#client.write('SELECT paxos_lease_put($1, $2, $3::text, $4, $5)', [this.token, key, value, partition]);
+    return this.#client.write('SELECT paxos_lease_put($1, $2, $3::text, $4, request_id => $5)', [this.token, key, value, partition]);
   }
 
   async release() {

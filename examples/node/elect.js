@@ -7,7 +7,7 @@ async function lead(client, name, lease) {
   // The token makes the write harmless if this process is paused and loses the lock.
   const check = JSON.stringify([{ lock: 'api', token: lease.token }]);
   const change = JSON.stringify([{ op: 'put', key: 'flags/by', value: `${lease.token} ${name}` }]);
-  while ((await client.write("SELECT paxos_txn($1, $2, '[]', $3)", [check, change])).succeeded) {
+  while ((await client.write("SELECT paxos_txn($1, $2, '[]', request_id => $3)", [check, change])).succeeded) {
     await sleep(2000, null, { signal: lease.lost });
   }
 }

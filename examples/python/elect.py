@@ -14,5 +14,5 @@ while True:
         # The token makes the write harmless if this process is paused and loses the lock.
         check = Jsonb([{"lock": "api", "token": lease.token}])
         change = Jsonb([{"op": "put", "key": "flags/by", "value": f"{lease.token} {name}"}])
-        while lease.held and client.write("SELECT paxos_txn(%s, %s, '[]', %s)", check, change)["succeeded"]:
+        while lease.held and client.write("SELECT paxos_txn(%s, %s, '[]', request_id => %s)", check, change)["succeeded"]:
             lease.lost.wait(2)

@@ -25,7 +25,7 @@ def do(job: str, token: int) -> None:
     # This writes nothing if another worker has taken over the job.
     check = [{"lock": job, "token": token}, {"key": job, "exists": True}]
     change = [{"op": "delete", "key": job}, {"op": "put", "key": job.replace("jobs/", "results/", 1), "value": work(task)}]
-    answer = client.write("SELECT paxos_txn(%s, %s, '[]', %s)", Jsonb(check), Jsonb(change))
+    answer = client.write("SELECT paxos_txn(%s, %s, '[]', request_id => %s)", Jsonb(check), Jsonb(change))
     print(name, "has done" if answer["succeeded"] else "was too late for", job, flush=True)
 
 

@@ -261,6 +261,19 @@ static inline bool config_keeps_state(const struct paxos_config *config)
 	return config_has_jumped(config) && !config->same_members;
 }
 
+/*
+ * C15: the slot of such a jump is that of its stop sign modulo this number.  No log keeps the stop sign, so nothing else could tell the tables
+ * that the node had from an older copy of them.
+ */
+#define FORCED_JUMP_MODULUS (UINT64_C(1) << 24)
+
+/* Whether tables at that slot hold the state that the jump keeps.  They may or may not have applied its stop sign. */
+static inline bool config_keeps_state_at(const struct paxos_config *config, uint64_t applied)
+{
+	return config_keeps_state(config) && applied < config->start &&
+		   (config->start - applied) % FORCED_JUMP_MODULUS <= 1;
+}
+
 /* C16: the member that is to provide, or has provided, the state after the last jump; 0 if there is no such member. */
 uint32_t config_restorer(const struct paxos_config *config);
 

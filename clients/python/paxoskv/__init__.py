@@ -64,12 +64,14 @@ class _Connection:
     alarm: _Alarm
 
     def __init__(self, url: str, timeout: float) -> None:
-        self.driver = psycopg.connect(url, autocommit=True, connect_timeout=math.ceil(timeout))
+        # A pooler may not keep prepared statements.
+        self.driver = psycopg.connect(url, autocommit=True, connect_timeout=math.ceil(timeout), prepare_threshold=None)
         # libpq closes its descriptor whenever it sees fit, so another thread needs its own.
         self._socket = socket.socket(fileno=socket.dup(self.driver.fileno()))
 
     def value(self, sql: str, *parameters: object) -> Any:
-        row = self.driver.execute(sql, parameters).fetchone()
+        cursor = self.driver.execute(sql, parameters)
+        row = cursor.fetchone() if cursor.description else None
         return row[0] if row else None
 
     def interrupt(self) -> None:
@@ -195,6 +197,8 @@ class Client:
 
         The request ID is passed as an additional, last parameter.  After any error but UnknownOutcome, this call
         has written nothing."""
+        if "request_id" not in sql.lower():  # Otherwise the ID might land in another argument, such as the partition.
+            raise ValueError("the statement must pass its last parameter as request_id => ...")
         is_in_doubt = False
 
         def attempt(connection: _Connection) -> Any:
@@ -317,7 +321,7 @@ class Lease:
 
     def put(self, key: str, value: str, partition: str = "default") -> int:
         """Writes a key that is deleted when the lease ends, and returns the revision."""
-        return int(self._client.write("SELECT paxos_lease_put(%s, %s, %s, %s, %s)", self.token, key, value, partition))
+        return int(self._client.write("SELECT paxos_lease_put(%s, %s, %s, %s, request_id => %s)", self.token, key, value, partition))
 
     def release(self) -> None:
         """Ends the lease.  If no node answers, it is left to expire."""

@@ -17,7 +17,7 @@ func lead(client *paxoskv.Client, name string, lease *paxoskv.Lease) error {
 	// The token makes the write harmless if this process is paused and loses the lock.
 	check := []map[string]any{{"lock": "api", "token": lease.Token}}
 	change := []map[string]any{{"op": "put", "key": "flags/by", "value": fmt.Sprint(lease.Token, " ", name)}}
-	txn := "SELECT (paxos_txn($1, $2, '[]', $3) -> 'succeeded')::boolean"
+	txn := "SELECT (paxos_txn($1, $2, '[]', request_id => $3) -> 'succeeded')::boolean"
 	for lease.Held() {
 		if done, err := paxoskv.Write[bool](lease.Context(), client, txn, check, change); err != nil || !done {
 			return err

@@ -31,7 +31,7 @@ func do(ctx context.Context, client *paxoskv.Client, name, job string, lock *pax
 	check := []map[string]any{{"lock": job, "token": lock.Token}, {"key": job, "exists": true}}
 	change := []map[string]any{{"op": "delete", "key": job},
 		{"op": "put", "key": "results/" + strings.TrimPrefix(job, "jobs/"), "value": work(name, tasks[0])}}
-	txn := "SELECT (paxos_txn($1, $2, '[]', $3) -> 'succeeded')::boolean"
+	txn := "SELECT (paxos_txn($1, $2, '[]', request_id => $3) -> 'succeeded')::boolean"
 	done, err := paxoskv.Write[bool](ctx, client, txn, check, change)
 	if err == nil {
 		fmt.Println(name, map[bool]string{true: "has done", false: "was too late for"}[done], job)

@@ -171,6 +171,7 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 	PGresult *result = NULL;
 	enum verdict verdict;
 	enum wake wake;
+	bool resumes;
 
 	query.text = text;
 	if (query.on_row != NULL)
@@ -185,11 +186,8 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 		wake = query_receive(connection->server, &query, until, &result);
 	*interrupted = wake == WAKE_INTERRUPTED;
 	/* A stream that has worked gets the whole timeout to resume.  Closing its connection is enough to end it. */
-	if (attempts->statement->repeats && seen.rows > 0)
-	{
+	if ((resumes = attempts->statement->repeats && seen.rows > 0))
 		attempts->until = now_ms() + attempts->timeout_ms;
-		seen.rows = 0;
-	}
 	if (*interrupted && !attempts->statement->repeats)
 		wake = cancel(connection, &query, &result);
 	free(text);
@@ -208,9 +206,12 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 		attempts->result = result;
 		return verdict;
 	}
+	/* A slow reader can keep a stream from ending before statement_timeout. */
+	if (verdict == STOPPED && resumes)
+		verdict = NOT_NOW;
 	/* A write gets 53400 if it exceeds a quota, which is the same on all nodes. */
-	if (seen.rows > 0 || (verdict == NOT_NOW && attempts->statement->effect == EFFECT_WRITE &&
-						  strcmp(connection->sqlstate, "53400") == 0))
+	if ((seen.rows > 0 && !resumes) || (verdict == NOT_NOW && attempts->statement->effect == EFFECT_WRITE &&
+										strcmp(connection->sqlstate, "53400") == 0))
 		verdict = REFUSED;
 	if (verdict == REFUSED)
 		connection_forgive(connection); /* what other nodes said before does not matter any more */

@@ -7,6 +7,7 @@
 
 #include "child.h"
 #include "command.h"
+#include "memory.h"
 #include "output.h"
 #include "request.h"
 #include "say.h"
@@ -44,7 +45,9 @@ struct watcher
 {
 	char *const *program;
 	struct table *table;
-	char seen[32]; /* empty if the next answer has to be a listing */
+	char seen[32];   /* empty if the next answer has to be a listing */
+	PGresult **held; /* the events of a listing so far */
+	size_t n_held;
 };
 
 /* One event's line, or one run of the program. */
@@ -67,17 +70,36 @@ static void tell(const PGresult *event, char *const *program)
 		remark("\"%s\" exited with status %d", program[0], status);
 }
 
+static void drop_held(struct watcher *watcher)
+{
+	while (watcher->n_held > 0)
+		PQclear(watcher->held[--watcher->n_held]);
+}
+
+/* A listing is read to its end first.  At the pace of a slow program, it might never get there before statement_timeout. */
 static void take_event(void *context, const PGresult *event)
 {
 	struct watcher *watcher = context;
+	const char *kind = PQgetvalue(event, 0, WATCH_KIND);
 
+	if (strcmp(kind, "clear") == 0)
+		drop_held(watcher);
 	snprintf(watcher->seen, sizeof watcher->seen, "%s", PQgetvalue(event, 0, WATCH_SEEN));
-	if (strcmp(PQgetvalue(event, 0, WATCH_KIND), "idle") == 0)
+	if (strcmp(kind, "idle") == 0)
 		return;
-	if (watcher->table != NULL)
-		table_add_whole(watcher->table, event);
-	else
-		tell(event, watcher->program);
+	watcher->held = resize(watcher->held, (watcher->n_held + 1) * sizeof(*watcher->held));
+	watcher->held[watcher->n_held++] =
+		require_memory(PQcopyResult(event, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES));
+	if (watcher->seen[0] == '\0')
+		return;
+	for (size_t i = 0; i < watcher->n_held; i++)
+	{
+		if (watcher->table != NULL)
+			table_add_whole(watcher->table, watcher->held[i]);
+		else
+			tell(watcher->held[i], watcher->program);
+	}
+	drop_held(watcher);
 	if (!output_flush())
 		exit(EXIT_NOT_DONE);
 }
@@ -121,6 +143,8 @@ enum exit_status run_watch(struct session *session, const struct arguments *argu
 	watcher.table = table_of_events(session, arguments);
 	while (status == EXIT_DONE)
 		PQclear(request(session, arguments, &watch, &status));
+	drop_held(&watcher);
+	free(watcher.held);
 	if (watcher.table != NULL)
 		table_end(watcher.table, NULL);
 	return status;

@@ -9,6 +9,7 @@
  *   lock/<length>/<name>/<lease>   its terms; the row is its place in the queue for that lock, written with the lease
  *   key/<lease>/<hash>             <length of partition>:<partition><key>: a key that goes with the lease
  *   number/<number>                <lease>: written with the lease, and again whenever a key is attached (K14)
+ *   closed/<number>                <lease>: it is being ended, and no longer has that number (K14); attached to it like a key
  *   node/<id>                      <a clock of that node, ms>: the connections of that node are alive
  *   clock                          <ms>: the cluster's clock, while there are long leases, keys with a TTL or histories
  *   mark/<revision>                <ms>: all through that revision was written when the clock showed that

@@ -16,6 +16,7 @@
 #include "pg_compat.h"
 #include "store/api/row_stream.h"
 #include "store/client/port.h"
+#include "store/client/relation_locks.h"
 #include "store/client/watch_wait.h"
 
 /* Any other expression might read a table with the statement's snapshot, which is given up. */
@@ -59,12 +60,12 @@ RowStream row_stream_begin(FunctionCallInfo fcinfo)
 				 errdetail("It cannot be used with other clauses or expressions, in a function, or through a "
 						   "cursor or a fetch size."),
 				 errhint("Run SELECT columns FROM %s(...), or put that into COPY (...) TO STDOUT.", name)));
-	if (!client_has_only_own_snapshot())
+	if (!client_has_only_own_snapshot() || locks_relations() != NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("%s() cannot run in a transaction that has written or has an open cursor", name),
-				 errdetail("The transaction would hold back VACUUM for as long as the stream lasts."),
-				 errhint("Commit first.")));
+				 errmsg("%s() cannot run in a transaction that has used a table or has an open cursor", name),
+				 errdetail("Its locks or its snapshot would be held for as long as the stream lasts."),
+				 errhint("Commit first, and pass any values from tables as parameters.")));
 	return (RowStream){fcinfo->flinfo->fn_oid, result->setResult, query_run->query};
 }
 

@@ -365,15 +365,15 @@ static void check_privileges(const Watch *watch)
 
 /*
  * H4.  What was seen elsewhere may not be applied here yet, nor what was seen here just when it was committed.  A confirmed read
- * has waited for all that there is.
+ * has waited for all that there is, but a stream's later answers make none.
  */
-static void wait_for_revision(ReadLevel level, int64 after)
+static void wait_for_revision(bool has_confirmed_read, int64 after)
 {
 	uint64 applied = client_applied_revision();
 
 	if (after <= (int64) applied)
 		return;
-	if (level == READ_LINEARIZABLE)
+	if (has_confirmed_read)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("revision %lld does not exist yet in this cluster", (long long) after),
 						errdetail("This node has applied through slot %llu.", (unsigned long long) applied),
@@ -389,8 +389,9 @@ static bool watch_here(void *argument)
 {
 	Watch *watch = argument;
 	int64 after = watch->after;
+	bool reads = !watch->is_confirmed;
 
-	if (!watch->is_confirmed)
+	if (reads)
 		(void) client_wait_for_read(watch->level);
 	watch->is_confirmed = true;
 	/* Only apply fills the ring. */
@@ -413,8 +414,11 @@ static bool watch_here(void *argument)
 		 * the takeover that raises this shard's revisions is visible a moment sooner.
 		 */
 		if (watch->after >= (int64) watch->since)
-			wait_for_revision(watch->level, watch->after);
+			wait_for_revision(reads && watch->level == READ_LINEARIZABLE, watch->after);
 		check_state(watch);
+		/* H12: until the first revision after a recovery exists, every answer would be another listing. */
+		if (client_applied_revision() < pg_atomic_read_u64(&watch_ring()->line_start))
+			(void) client_wait_for_revision(pg_atomic_read_u64(&watch_ring()->line_start));
 		check_privileges(watch);
 		seen = give_answer(watch, after);
 		if (!is_still_owned(watch))
@@ -517,8 +521,7 @@ static WatchedKeys read_prefixes(FunctionCallInfo fcinfo)
 /* Gets the next answer and sends it.  Returns false if the stream has to end, so that the client can repeat the call in time or elsewhere. */
 static bool stream_answer(Watch *watch, FunctionCallInfo fcinfo, RowStream *stream, uint64 wait_ms)
 {
-	uint64 now = clock_ms();
-	Interval wait = {.time = (TimeOffset) (Max(watch->deadline, now) - now) * 1000};
+	Interval wait = {.time = (TimeOffset) watch_wait_time_left(watch->deadline) * 1000};
 	bool is_sent = false;
 	TupleTableSlot *row;
 	bool goes_on;
@@ -527,7 +530,7 @@ static bool stream_answer(Watch *watch, FunctionCallInfo fcinfo, RowStream *stre
 	fcinfo->args[ARGUMENT_AFTER] = (NullableDatum){Int64GetDatum(watch->after), watch->after < 0};
 	fcinfo->args[ARGUMENT_MAX_WAIT].value = IntervalPGetDatum(&wait);
 	shard_route_read(fcinfo, &watch->span, watch_here, watch, NULL);
-	goes_on = wait_ms > 0 && !watch_wait_is_out_of_time() && !primary_awaits_session();
+	goes_on = wait_ms > 0 && watch_wait_time_left(PG_INT64_MAX) > 0 && !primary_awaits_session();
 	row_stream_check(stream);
 	while ((row = row_stream_next(stream)) != NULL)
 	{

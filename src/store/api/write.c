@@ -93,7 +93,7 @@ Datum paxos_increment(PG_FUNCTION_ARGS)
 
 Datum paxos_increment_by_names(PG_FUNCTION_ARGS)
 {
-	return increment(fcinfo, 4, 0);
+	return increment(fcinfo, 5, 0);
 }
 
 Datum paxos_delete(PG_FUNCTION_ARGS)

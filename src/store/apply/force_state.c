@@ -188,21 +188,22 @@ bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const c
 
 /*
  * The state after the jump is the one before it, with the jump's stop sign applied at the new slot.  That is harmless if apply has got the
- * stop sign from the log already.  The commit is synchronous, because the log cannot repeat it once it has another command.
+ * stop sign from the log already.  The commit is synchronous, because this cannot be repeated once the epoch has ended.
  */
 void apply_follow_forced_jump(ApplyWorker *apply)
 {
-	uint64 slot = pg_atomic_read_u64(&paxos_shared->backup.awaited_slot);
-	ApplyState state = apply->state;
 	uint8 bytes[STOP_SIGN_BYTES_MAX];
-	ApplyEntry entry = {.slot = slot, .entry.bytes = bytes};
+	ApplyEntry entry = {.entry.bytes = bytes};
+	ApplyState state;
 
-	if (slot <= state.applied || !state.stored || !apply_load_config(apply) ||
-		apply->config.base.slot != slot || !config_keeps_state(&apply->config))
+	if (pg_atomic_read_u32(&paxos_shared->backup.lacks_state) == 0 || !apply->state.stored ||
+		!apply_load_config(apply) || !config_keeps_state_at(&apply->config, apply->state.applied))
 		return;
 	injection_point("after_forced_jump");
+	entry.slot = apply->config.start;
 	entry.entry.length = stop_sign_encode(bytes, (uint32) paxoskv_node_id, &apply->config);
-	state.applied = slot - 1;
+	state = apply->state;
+	state.applied = entry.slot - 1;
 	apply_begin_transaction("continuing after a forced new cluster");
 	events_begin();
 	PushActiveSnapshot(GetTransactionSnapshot());

@@ -122,7 +122,7 @@ extern bool apply_is_recovery_asked(void);
  * has restarted.
  */
 extern bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const char *why);
-/* C15: provides the state after the jump of a forced new cluster, once the consensus worker waits for it. */
+/* C15: provides the state after the jump of a forced new cluster, if that is due. */
 extern void apply_follow_forced_jump(ApplyWorker *apply);
 
 /* ---- apply/takeover.c; all need a transaction and an active snapshot */

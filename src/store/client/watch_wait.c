@@ -188,8 +188,7 @@ void watch_wait_failed(int code, Datum wait)
 	watch_wait_end((WatchWait *) DatumGetPointer(wait));
 }
 
-/* In milliseconds from now. */
-static long time_left(uint64 deadline)
+long watch_wait_time_left(uint64 deadline)
 {
 	uint64 now = clock_ms();
 	int64 left = deadline > now ? (int64) (deadline - now) : 0;
@@ -202,11 +201,6 @@ static long time_left(uint64 deadline)
 		left = Min(left, Max(statement, 0));
 	}
 	return (long) Min(left, INT_MAX / 2);
-}
-
-bool watch_wait_is_out_of_time(void)
-{
-	return time_left(PG_INT64_MAX) == 0;
 }
 
 /* A backend that only waits for its latch would keep its connection slot long after its client has gone. */
@@ -234,7 +228,7 @@ static pg_noinline void sleep_until_called(WatchWait *wait, uint64 deadline)
 {
 	long left;
 
-	while ((left = time_left(deadline)) > 0 && !watcher_prepare_sleep())
+	while ((left = watch_wait_time_left(deadline)) > 0 && !watcher_prepare_sleep())
 	{
 		if (wait->hidden)
 			client_give_up_snapshot();

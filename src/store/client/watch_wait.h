@@ -26,8 +26,8 @@ extern void watch_wait_end(WatchWait *wait);
 /* The same after an error; one of watch_wait() itself has done it. */
 extern void watch_wait_failed(int code, Datum wait);
 
-/* Whether statement_timeout is so close that a wait would end at once. */
-extern bool watch_wait_is_out_of_time(void);
+/* Returns the milliseconds until the deadline, or until shortly before statement_timeout. */
+extern long watch_wait_time_left(uint64 deadline);
 
 /* The plan of the client's running query, or NULL. */
 extern const PlannedStmt *client_running_plan(void);

@@ -156,11 +156,12 @@ static void forget_restore(ConsensusWorker *consensus)
 /* Older than the log: another node's table is needed, if there is one. */
 static void check_older_database(ConsensusWorker *consensus, uint64 applied)
 {
+	const struct paxos_config *config = &consensus->formation.proposal;
 	uint64 first_slot = consensus->state.paxos.first_slot;
 
-	/* C16: the restore has yet to provide the state. */
-	if (config_has_jumped(&consensus->formation.proposal) &&
-		first_slot == consensus->formation.proposal.base.slot + 1)
+	/* C15, C16: apply or the restore has yet to provide the state. */
+	if (config_has_jumped(config) && first_slot == config->base.slot + 1 &&
+		(!config_keeps_state(config) || config_keeps_state_at(config, applied)))
 		return;
 	if (formation_alone(&consensus->formation))
 		refuse_log_ahead(consensus, applied, first_slot);

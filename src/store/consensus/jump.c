@@ -40,18 +40,22 @@ static void jump_if_asked(ConsensusWorker *consensus)
  */
 static void jump_if_forced(ConsensusWorker *consensus)
 {
+	uint64 stop_slot;
+	uint64 distance;
+
 	if (!force_wants_jump(consensus))
 		return;
 	host_pump_writes(consensus);
 	status_refresh(consensus, true);
+	stop_slot = consensus->status.end + 1;
 	if (!paxos_can_change(consensus->core) ||
-		pg_atomic_read_u64(&paxos_shared->applied_slot) != consensus->status.end)
+		pg_atomic_read_u64(&paxos_shared->applied_slot) + 1 != stop_slot)
 		return;
 	worker_flush_wal();
 	injection_point("before_forced_jump");
+	distance = (uint64) Max(GetCurrentTimestamp() - (int64) stop_slot, (int64) FORCED_JUMP_MODULUS);
 	host_note_input(consensus, "jump");
-	paxos_jump(consensus->core,
-			   Max((uint64) Max(GetCurrentTimestamp(), 0), consensus->status.end + JUMP_SLOTS_MIN), true);
+	paxos_jump(consensus->core, stop_slot + distance - distance % FORCED_JUMP_MODULUS, true);
 	host_pump_writes(consensus);
 }
 

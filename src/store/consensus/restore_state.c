@@ -114,7 +114,7 @@ bool restore_is_pending(ConsensusWorker *consensus)
 	/* Without a command since, only the other nodes can tell a restorer that has lost its database that they have the state. */
 	pg_atomic_write_u64(&board->awaited_slot,
 						restores && census.voters_without > census.voters / 2 ? base : 0);
-	if (restores && config_keeps_state(&consensus->config))
+	if (lacks_state && config_keeps_state(&consensus->config))
 		shmem_wake_apply();
 	return is_pending;
 }

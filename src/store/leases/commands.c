@@ -483,6 +483,11 @@ void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renew
 		(void) put_terms(change, key, (struct lease_terms){.ttl_ms = 1});
 }
 
+static const char *closed_key(uint64 number)
+{
+	return psprintf("closed/" UINT64_FORMAT, number);
+}
+
 /*
  * Every use of a lease requires that its row has the create revision that is its number, so a new row fails them all, even those that are on
  * their way.  The place in the queue and the keys stay.  If the caller does not end them, the keeper does when the new TTL has run out.
@@ -490,6 +495,7 @@ void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renew
 void lease_change_close(LeaseChange *change, const Lease *lease)
 {
 	Lease closed = *lease;
+	struct operation *marker;
 	char key[LEASE_KEY_MAX];
 
 	closed.terms.ttl_ms = (uint64) paxoskv_election_timeout;
@@ -502,6 +508,21 @@ void lease_change_close(LeaseChange *change, const Lease *lease)
 	(void) lease_change_add(change, OPERATION_DELETE, key);
 	if (closed.terms.lock_length > 0)
 		lease_change_place(change, &closed);
+	/* As one of the lease's keys, this row is deleted with it by any version. */
+	marker = lease_change_add(change, OPERATION_PUT, closed_key(lease->number));
+	lease_change_set_value(marker, lease->name, LEASE_NAME_LENGTH);
+	lease_change_attach(change, lease, marker);
+}
+
+const char *lease_name_if_closed(uint64 number)
+{
+	uint64 revision;
+	const char *name;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	name = lookup_text(LEASES_PARTITION, closed_key(number), &revision);
+	PopActiveSnapshot();
+	return name;
 }
 
 void lease_change_use(LeaseChange *change, const Lease *lease, uint8 branch)
@@ -526,13 +547,14 @@ void lease_change_attach(LeaseChange *change, const Lease *lease, const struct o
 	char key[LEASE_KEY_MAX];
 	char *value = psprintf("%u:%.*s%.*s", put->partition_length, put->partition_length, put->partition,
 						   (int) put->key_length, put->key);
+	uint8 branch = put->branch; /* "put" may lie in the change, which is about to grow */
 	struct operation *operation;
 
 	hash = state_hash_bytes(hash.low, put->key, put->key_length);
 	snprintf(key, sizeof(key), "key/%s/%016llx%016llx", lease->name, (unsigned long long) hash.high,
 			 (unsigned long long) hash.low);
 	operation = lease_change_add(change, OPERATION_PUT, key);
-	operation->branch = put->branch;
+	operation->branch = branch;
 	lease_change_set_value(operation, value, (uint32) strlen(value));
 }
 

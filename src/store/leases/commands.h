@@ -84,8 +84,10 @@ extern void lease_change_place(LeaseChange *change, const Lease *lease);
 extern void lease_change_renew_node(LeaseChange *change);
 /* Ends it with its place and its keys.  The command fails if one of its keys has changed since, or another was attached. */
 extern void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renewed);
-/* K14: takes its number away, so that nothing can be attached any more.  Only its name finds it afterwards. */
+/* K14: takes its number away, so that nothing can be attached any more.  */
 extern void lease_change_close(LeaseChange *change, const Lease *lease);
+/* Returns NULL unless the lease that had this number is closed, and has not been ended yet. */
+extern const char *lease_name_if_closed(uint64 number);
 /* V2: raises 42501 unless the user may end the lease. */
 extern void lease_change_authorize_end(LeaseChange *change, const Lease *lease);
 /* K3, K14: renews a lease to which the command attaches keys.  With BRANCH_THEN, the caller must check that the lease exists. */

@@ -364,7 +364,7 @@ static void tick(LeaseWorker *worker)
 		expiry_credit(marks, was_foreign);
 }
 
-/* H12: after paxos_recover(), watchers get only listings until there is a new revision. */
+/* H12: after paxos_recover(), watchers wait until there is a new revision. */
 static void reach_line_start(uint64 applied)
 {
 	struct operation nothing = policy_operation(OPERATION_DELETE, "no such key", NULL);

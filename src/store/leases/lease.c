@@ -353,9 +353,11 @@ static void finish_closing(const char *name, uint64 number)
 bool lease_end(uint64 number, const LeaseRequest *request)
 {
 	ClientResult first = {0};
+	bool has_ended = false;
+	const char *closed;
 	Lease lease;
 
-	for (bool closes = false; lease_look_up(number, &lease); closes = true)
+	for (bool closes = false; !has_ended && lease_look_up(number, &lease); closes = true)
 	{
 		LeaseChange change = {0};
 
@@ -372,13 +374,14 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 		if (change.n > 0 && submit_end(&change, request))
 		{
 			(void) release_holds(lease.name);
-			if (closes)
-				finish_closing(lease.name, number);
-			return true;
+			has_ended = true;
 		}
 		CHECK_FOR_INTERRUPTS();
 	}
-	return lease_request_is_done(request, &first);
+	/* Whoever has closed it, the keys must be gone when this call returns. */
+	if ((closed = lease_name_if_closed(number)) != NULL)
+		finish_closing(closed, number);
+	return has_ended || lease_request_is_done(request, &first);
 }
 
 /* ---------------------------------------------------------------- batching keep-alives */

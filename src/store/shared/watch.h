@@ -33,7 +33,7 @@ typedef struct WatchHead
 	uint32 key_length;
 	uint32 value_length;
 	uint64 revision;
-	uint64 create_revision;
+	uint64 create_revision; /* of a WATCH_GAP: the digest_alphabet() of its keys, after the prefix */
 } WatchHead;
 
 static inline uint64 watch_event_length(const WatchHead *head)

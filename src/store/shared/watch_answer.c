@@ -57,12 +57,19 @@ static bool begins_with(const char *text, uint32 length, const char *prefix, uin
 	return length >= prefix_length && memcmp(text, prefix, prefix_length) == 0;
 }
 
+static bool is_within_gap(const WatchHead *gap, const char *key, WatchBytes prefix)
+{
+	return begins_with(prefix.data, prefix.length, key, gap->key_length) &&
+		   (digest_alphabet(prefix.data + gap->key_length, prefix.length - gap->key_length) &
+			~gap->create_revision) == 0;
+}
+
 /* Whether the event's key has the prefix, or its range can contain such a key. */
 static bool meets_prefix(const WatchHead *head, const char *key, WatchBytes prefix)
 {
 	if (head->kind != WATCH_CLEAR)
 		return begins_with(key, head->key_length, prefix.data, prefix.length) ||
-			   (head->kind == WATCH_GAP && begins_with(prefix.data, prefix.length, key, head->key_length));
+			   (head->kind == WATCH_GAP && is_within_gap(head, key, prefix));
 	return compare_bytes(key, Min(head->key_length, prefix.length), prefix.data, prefix.length) <= 0 &&
 		   (head->value_length == 0 ||
 			compare_bytes(prefix.data, prefix.length, key + head->key_length, head->value_length) < 0);

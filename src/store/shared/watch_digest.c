@@ -16,6 +16,10 @@
 /* A group of keys is busy once it has this share of the events' bytes.  It then keeps its newest events, up to a quarter of that share. */
 #define BUSY_SHARE 64
 #define LEAST_BUSY_BYTES 256
+/* A character is rare if only this share of a group's keys has it. */
+#define RARE_SHARE 32
+/* No event takes more than this share of the digest. */
+#define LARGEST_SHARE 16
 /* A reader waits so long for the writer, and then goes to the table. */
 #define COPY_WAIT_MS 1000
 
@@ -55,14 +59,9 @@ uint64 digest_capacity(void)
 	return digest->capacity;
 }
 
-static uint64 busy_bytes(uint64 total)
-{
-	return Max(total / BUSY_SHARE, LEAST_BUSY_BYTES) & ~(uint64) 7;
-}
-
 uint32 digest_largest_event(void)
 {
-	return (uint32) busy_bytes(digest->capacity);
+	return (uint32) Max(digest->capacity / LARGEST_SHARE, LEAST_BUSY_BYTES) & ~(uint32) 7;
 }
 
 /* ---------------------------------------------------------------- names and gaps */
@@ -87,8 +86,31 @@ static int name_byte(const WatchHead *event, uint32 i)
 	return i < event->partition_length ? text[i] : i == event->partition_length ? 0 : text[i - 1];
 }
 
+uint64 digest_alphabet(const char *text, uint32 length)
+{
+	uint64 set = 0;
+
+	for (const char *c = text; c < text + length; c++)
+		set |= (uint64) 1 << (*c >= 'a' && *c <= 'z'   ? *c - 'a'
+							  : *c >= 'A' && *c <= 'Z' ? *c - 'A' + 26
+							  : *c >= '/' && *c <= '9' ? *c - '/' + 52
+													   : 63);
+	return set;
+}
+
+/* Returns the characters that the event's keys can have after so many bytes of its name. */
+static uint64 alphabet_after(const WatchHead *head, const char *key, uint32 length)
+{
+	uint32 skipped = length - head->partition_length - 1;
+
+	if (length <= head->partition_length || head->kind == WATCH_CLEAR)
+		return UINT64_MAX;
+	return digest_alphabet(key + skipped, head->key_length - skipped) |
+		   (head->kind == WATCH_GAP ? head->create_revision : 0);
+}
+
 /* Turns the event into a gap for so many bytes of its name.  The field "length" is left to the caller. */
-static void make_gap(WatchHead *head, uint32 length)
+static void make_gap(WatchHead *head, uint32 length, uint64 alphabet)
 {
 	bool has_partition = length > head->partition_length;
 
@@ -96,6 +118,7 @@ static void make_gap(WatchHead *head, uint32 length)
 	head->key_length = has_partition ? length - head->partition_length - 1 : 0;
 	head->partition_length = (uint16) Min(head->partition_length, length);
 	head->value_length = 0;
+	head->create_revision = alphabet;
 }
 
 uint32 digest_write_event(char *to, const WatchHead *head, const char *partition, const char *key,
@@ -103,9 +126,10 @@ uint32 digest_write_event(char *to, const WatchHead *head, const char *partition
 {
 	WatchHead written = *head;
 	char *text = to + sizeof(written);
+	uint32 kept = Min(name_length(head), digest_largest_event() - (uint32) sizeof(written));
 
 	if (watch_event_length(head) > digest_largest_event())
-		make_gap(&written, Min(name_length(head), digest_largest_event() - (uint32) sizeof(written)));
+		make_gap(&written, kept, alphabet_after(head, key, kept));
 	written.length = (uint32) watch_event_length(&written);
 	memcpy(to, &written, sizeof(written));
 	memcpy(text, partition, written.partition_length);
@@ -120,6 +144,7 @@ typedef struct Link
 {
 	WatchHead *event;
 	struct Link *older;
+	uint64 alphabet;
 } Link;
 
 /* The events whose names have a common prefix, as a list. */
@@ -127,7 +152,6 @@ typedef struct Group
 {
 	Link *newest;
 	Link *oldest;
-	uint64 bytes;
 	uint32 prefix_length;
 } Group;
 
@@ -162,7 +186,7 @@ static int split_group(const Group *group, uint64 threshold, Group *busy)
 		threshold = Max(threshold, bytes[i] / 4);
 	for (int i = 1; i <= 256; i++)
 		if (bytes[i] >= threshold)
-			*(parts[i] = &busy[n++]) = (Group){.bytes = bytes[i], .prefix_length = group->prefix_length + 1};
+			*(parts[i] = &busy[n++]) = (Group){.prefix_length = group->prefix_length + 1};
 	for (Link *link = group->newest; n > 0 && link != NULL; link = older)
 	{
 		Group *part = parts[1 + name_byte(link->event, group->prefix_length)];
@@ -177,28 +201,60 @@ static int split_group(const Group *group, uint64 threshold, Group *busy)
 	return n;
 }
 
-/* The gap takes the place of the newest event that goes, so it has the highest revision, and the order is kept. */
+/* Sets each link's alphabet, and returns the characters that are not rare, or all if those do not make up half of the events. */
+static uint64 find_usual_characters(Link *newest, uint32 prefix_length)
+{
+	uint32 counts[64] = {0};
+	uint64 usual = 0;
+	uint32 n_usual = 0;
+	uint32 n = 0;
+
+	for (Link *link = newest; link != NULL; link = link->older, n++)
+	{
+		link->alphabet = alphabet_after(
+			link->event, (const char *) (link->event + 1) + link->event->partition_length, prefix_length);
+		for (uint64 rest = link->alphabet; rest != 0; rest &= rest - 1)
+			counts[__builtin_ctzll(rest)]++;
+	}
+	for (int i = 0; i < 64; i++)
+		usual |= (uint64) (counts[i] > 1 + n / RARE_SHARE) << i;
+	for (const Link *link = newest; link != NULL; link = link->older)
+		n_usual += (link->alphabet & ~usual) == 0;
+	return n_usual > n / 2 ? usual : UINT64_MAX;
+}
+
+/*
+ * The gap takes the place of the newest event that goes, so it has the highest revision, and the order is kept.  Keys with unusual characters
+ * stay, because they are likely to be somebody else's.
+ */
 static void replace_older_events(const Group *group, uint64 kept_bytes)
 {
-	const Link *link = group->newest;
+	uint64 usual = find_usual_characters(group->newest, group->prefix_length);
+	WatchHead *gap = NULL;
+	uint64 bytes = 0;
 
-	for (uint64 bytes = link->event->length; bytes <= kept_bytes; bytes += link->event->length)
-		link = link->older;
-	make_gap(link->event, group->prefix_length);
-	while ((link = link->older) != NULL)
-		link->event->kind = WATCH_VOID;
+	for (const Link *link = group->newest; link != NULL; link = link->older)
+	{
+		if ((bytes += link->event->length) <= kept_bytes || (link->alphabet & ~usual) != 0)
+			continue;
+		if (gap == NULL)
+			make_gap(gap = link->event, group->prefix_length, 0);
+		else
+			link->event->kind = WATCH_VOID;
+		gap->create_revision |= link->alphabet;
+	}
 }
 
 /* Descends to the longest prefixes that are still busy, so that a gap covers as few other keys as possible. */
 static void mark_busy_groups(Link *links, char *events, uint64 length)
 {
-	uint64 threshold = busy_bytes(length);
+	uint64 threshold = Max(length / BUSY_SHARE, LEAST_BUSY_BYTES);
 	/* The groups on this stack are busy and disjoint.  The threshold is rounded down, which leaves room for a few more. */
-	Group stack[2 * BUSY_SHARE] = {{.bytes = length}};
+	Group stack[2 * BUSY_SHARE] = {{0}};
 
 	for (uint64 at = 0; at < length; at += ((WatchHead *) (events + at))->length)
 	{
-		*links = (Link){(WatchHead *) (events + at), stack[0].newest};
+		*links = (Link){(WatchHead *) (events + at), stack[0].newest, 0};
 		stack[0].newest = links++;
 	}
 	for (int n = 1; n > 0;)

@@ -4,6 +4,7 @@
  * The ring forgets all changes at the same age, so a flood of writes would cost every watcher its place.  The digest gets the same events.
  * When it is full, it finds the groups of keys that take up the space, and replaces the older events of each by a *gap*.  A gap says that
  * keys with its prefix have changed, at its revision and perhaps before.  Only the watchers whose keys overlap a gap have lost anything.
+ * A gap also notes which characters its keys had, so one for hexadecimal keys that begin with "c" does not overlap "config/".
  */
 #ifndef PAXOSKV_SHARED_WATCH_DIGEST_H
 #define PAXOSKV_SHARED_WATCH_DIGEST_H
@@ -14,6 +15,9 @@
 
 extern Size digest_shmem_size(void);
 extern void digest_attach(void *memory, bool is_new);
+
+/* Returns the set of the text's characters.  Those other than ASCII letters, digits and the slash share one bit. */
+extern uint64 digest_alphabet(const char *text, uint32 length);
 
 /* ---- the apply worker */
 

@@ -73,4 +73,5 @@ commands[command]()
     else if (error instanceof Unavailable) say('unavailable');
     else say('error', error.code ?? error);
   })
-  .finally(() => client.close());
+  // A client that has only written needs no close() to let the program end.
+  .finally(() => command === 'write' || client.close());

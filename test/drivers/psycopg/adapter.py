@@ -86,3 +86,5 @@ except paxoskv.Unavailable:
     say("unavailable")
 except psycopg.Error as error:
     say("error", error.sqlstate)
+except ValueError as error:
+    say("error", error)

@@ -136,6 +136,8 @@ sub lost_replies
 	each_is([ finish(@moved) ], 'value 1', 'a write whose reply is lost returns its result from the next node');
 	each_is(values_of('moved'), 1, '... and has one effect');
 	each_is([ finish(@invalid) ], 'error 22023', 'an invalid write fails with its SQLSTATE');
+	my @misplaced = start('misplaced', 'write', "SELECT paxos_put('k', 'v', \$1)", urls_from($follower));
+	each_is([ finish(@misplaced) ], qr/^error .*as request_id/, 'one that would take the request ID for a partition is refused');
 	each_is([ finish(@superusers) ], 'value 1', 'a superuser, whom no standby relays, finds a node that can write');
 
 	my @denied = start('denied', 'write', 'SELECT misbehave(' . increment('denied') . ')',
@@ -263,7 +265,7 @@ my $batch = <<'SQL';
 SELECT (paxos_txn('[]', jsonb_build_array('{"op": "increment", "key": "a/count"}'::jsonb,
 	jsonb_build_object('op', 'put', 'key', 'a/large', 'value', repeat('x', 150000)),
 	'{"op": "increment", "key": "b/count"}'::jsonb, '{"op": "increment", "key": "unwatched"}'::jsonb),
-	'[]', $1) #>> '{results,0,value}')::bigint
+	'[]', request_id => $1) #>> '{results,0,value}')::bigint
 SQL
 
 sub await_progress

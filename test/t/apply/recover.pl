@@ -131,9 +131,9 @@ subtest 'all nodes differ' => sub {
 	wait_for_stop(1, 2, 3);
 	recover(2, qr/\A1\|\d+\|that node's state.*displaced_rows\n3\|\d+\|that node's state[^\n]*\z/);
 	my $watch = q{SELECT string_agg(concat_ws(' ', kind, value), ', '), max(seen) FROM paxos_watch(%d, 'apple', '0')};
-	like($cluster->query(2, sprintf $watch, $seen), qr/^clear, put of 2\|/, 'a watcher does not resume across the recovery');
-	ok($cluster->wait_for('a revision to resume from', sub { ($cluster->query(2, sprintf $watch, $seen) =~ /^(\w+).*\|(\d+)/) && ($seen = $2) && $1 eq 'idle' }),
-		'... but after it, even if nobody writes');
+	(my $events, $seen) = split /\|/, $cluster->query(2, sprintf $watch, $seen);
+	is($events, 'clear, put of 2', 'a watcher does not resume across the recovery');
+	like($cluster->query(2, sprintf $watch, $seen), qr/^idle/, '... but after it, even if nobody writes');
 	wait_for_service(1, 2, 3);
 	is_everywhere($cluster, q{SELECT name, paxos_get('apple') FROM items}, 'of 2|of 2', 'all have the rows of the chosen node');
 	is($cluster->query(3, q{SELECT relation, coalesce(data ->> 'name', data ->> 'value') FROM paxoskv.displaced_rows WHERE data::text ~ 'of 3' ORDER BY 1}),

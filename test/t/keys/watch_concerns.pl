@@ -50,12 +50,13 @@ subtest 'unrelated writes' => sub {
 };
 
 subtest 'a write that is larger than the ring' => sub {
+	# The digest keeps the newest events.
 	for my $number (1000, 1999)
 	{
 		query(q{SELECT paxos_batch(array_agg('bulk/' || i), array_agg(repeat('x', 100))) FROM generate_series(1000, 1999) AS i});
 		my ($watcher) = start_watcher(query('SELECT paxos_sync()'), "bulk/$number");
 		query(q{SELECT paxos_delete_prefix('bulk/')});
-		is(answer_of($watcher) =~ s/\W.*//r, 'clear', "reaches the watcher of key $number");
+		is(answer_of($watcher) =~ s/\W.*//r, $number == 1000 ? 'clear' : 'delete', "reaches the watcher of key $number");
 	}
 };
 
@@ -130,14 +131,16 @@ subtest 'unrelated writes between two calls' => sub {
 		'large values' => q{SELECT paxos_put('file', repeat('x', 20000), 'other');} x 30,
 		'keys on both sides, in one write' => sprintf($batch, q{(ARRAY['jobs.', 'jobs0'])[1 + i % 2] || i}, 80, 'default', 5000),
 		'random keys, in many writes' => sprintf($batch, 'gen_random_uuid()::text', 80, 'cache', 50) x 100,
+		'random keys in the same partition' => sprintf($batch, 'md5(random()::text)', 80, 'default', 50) x 100,
 		'a large delete' => q{SELECT paxos_delete_prefix('jobs.');},
 		'many partitions' => q{SELECT count(paxos_put('k', repeat('x', 2000), 'tenant ' || i)) FROM generate_series(1, 300) AS i;});
+	$cluster->put(1, "$_/old", 1) for 'cache', 'config';
 	for my $name ('keys on both sides, in one write', sort keys %floods)
 	{
 		my $after = query('SELECT paxos_sync()');
 		query(qq{SELECT paxos_put('jobs/1', 'x'); $floods{$name} SELECT paxos_delete('jobs/1'); $floods{$name}});
 		is(events($after, 'jobs/'), 'put jobs/1 x, delete jobs/1 x', "do not reset a watcher: $name");
-		is(events($after, 'quiet/'), 'idle', '... nor one that has missed nothing');
+		is(events($after, $_), 'idle', "... nor one of $_, which has missed nothing") for 'cache/', 'config/';
 	}
 	my $after = query('SELECT paxos_sync()');
 	query($floods{'many partitions'});

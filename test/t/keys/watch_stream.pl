@@ -123,6 +123,7 @@ subtest 'statements that would never return a row' => sub {
 	$wire->send(statement("SELECT * FROM $call", rows => 1), sync());
 	is($wire->await->{state}, '0A000', 'a fetch size');
 	is(ask($wire, "INSERT INTO t VALUES (1); SELECT * FROM $call"), '25001', 'a transaction that has written');
+	is(ask($wire, 'SELECT * FROM paxos_watch_stream((SELECT max(n) FROM t))'), '25001', '... or has locked a table');
 	is(ask($wire, "SELECT * FROM paxos_watch_stream(NULL, '{}')"), '22023', 'no prefix');
 	is(ask($wire, 'SELECT * FROM paxos_watch_stream(NULL, ARRAY(SELECT generate_series(1, 101)::text))'), '54000', 'too many');
 };

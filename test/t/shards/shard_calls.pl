@@ -133,6 +133,8 @@ subtest 'watches' => sub {
 	my $events = sub { my @kinds; push @kinds, unpack 'x2 N/a', $_->[1] for grep { $_->[0] eq 'D' } map { [ $stream->read_message ] } 1 .. $_[0]; "@kinds" };
 	$stream->send(PaxosKV::Wire::query("SELECT kind FROM paxos_watch_stream($seen, '{k01,k000}', '1 h', 'users')"));
 	is($events->(2), 'put', 'a stream from another shard');
+	like(on('b', "SET statement_timeout = '1300ms'; SELECT kind FROM paxos_watch_stream(NULL, '{k0none}', '1 h', 'users')"), qr/^clear\nidle$/,
+		'... ends before statement_timeout');
 	on('a', "SELECT paxos_move_range('b', 'users')");
 	is($events->(2), 'clear put', '... follows a move to its own');
 	on('a', "SELECT paxos_put('k01', 'watched', 'users')");
