@@ -190,6 +190,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		apply_no_longer_waits(apply);
 	}
 	events_publish(apply_revision(&state));
+	injection_point("batch_unannounced");
 	shards_publish();
 	applied_term_publish(state.applied);
 	if (state.members_changed)

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Wire;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -58,6 +59,24 @@ subtest 'a write that is larger than the ring' => sub {
 		query(q{SELECT paxos_delete_prefix('bulk/')});
 		is(answer_of($watcher) =~ s/\W.*//r, $number == 1000 ? 'clear' : 'delete', "reaches the watcher of key $number");
 	}
+};
+
+subtest 'a stream that is ahead of apply' => sub {
+	my $stream = PaxosKV::Wire->new($cluster->node(1));
+	$stream->send(PaxosKV::Wire::query(q{SELECT kind FROM paxos_watch_stream(NULL, '{early/}', '1 h')}));
+	$stream->await('D');
+	$cluster->comes_to_show(1, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = ${\$stream->pid}", 'Extension', 'waits');
+	kill 'STOP', $stream->pid;
+	$cluster->put(1, 'early/1', 1);
+	$cluster->suspend_at(1, 'batch_unannounced');
+	my $writer = $cluster->patient_client(1);
+	$writer->send(q{SELECT paxos_put('early/2', '2')});
+	$cluster->wait_until_suspended(1);
+	kill 'CONT', $stream->pid;
+	is(join('', map { ($stream->read_message)[0] } 1, 2), 'DD', 'gets a change that is committed, but not announced yet');
+	$cluster->resume(1);
+	$cluster->put(1, 'early/3', 3);
+	is(($stream->read_message)[0], 'D', '... and goes on');
 };
 
 subtest 'several operations on one key' => sub {
@@ -124,21 +143,21 @@ subtest 'memory' => sub {
 };
 
 subtest 'unrelated writes between two calls' => sub {
-	$cluster->node(1)->append_conf('postgresql.conf', "paxoskv.watch_buffer = '512kB'");
+	$cluster->node(1)->append_conf('postgresql.conf', "paxoskv.watch_buffer = '2MB'");
 	restart();
 	my $batch = q{SELECT paxos_batch(array_agg(%s), array_agg(repeat('x', %d)), '%s') FROM generate_series(1, %d) AS i;};
 	my %floods = (
-		'large values' => q{SELECT paxos_put('file', repeat('x', 20000), 'other');} x 30,
-		'keys on both sides, in one write' => sprintf($batch, q{(ARRAY['jobs.', 'jobs0'])[1 + i % 2] || i}, 80, 'default', 5000),
-		'random keys, in many writes' => sprintf($batch, 'gen_random_uuid()::text', 80, 'cache', 50) x 100,
-		'random keys in the same partition' => sprintf($batch, 'md5(random()::text)', 80, 'default', 50) x 100,
+		'large values' => q{SELECT paxos_put('file', repeat('x', 20000), 'other');} x 110,
+		'keys on both sides, in one write' => sprintf($batch, q{(ARRAY['jobs.', 'jobs0'])[1 + i % 2] || i}, 80, 'default', 20000),
+		'random keys, in many writes' => sprintf($batch, 'md5(random()::text)::uuid::text', 80, 'cache', 200) x 100,
+		'random keys in the same partition' => sprintf($batch, 'md5(random()::text)', 80, 'default', 200) x 100,
 		'a large delete' => q{SELECT paxos_delete_prefix('jobs.');},
-		'many partitions' => q{SELECT count(paxos_put('k', repeat('x', 2000), 'tenant ' || i)) FROM generate_series(1, 300) AS i;});
+		'many partitions' => q{SELECT count(paxos_put('k', repeat('x', 8000), 'tenant ' || i)) FROM generate_series(1, 300) AS i;});
 	$cluster->put(1, "$_/old", 1) for 'cache', 'config';
 	for my $name ('keys on both sides, in one write', sort keys %floods)
 	{
 		my $after = query('SELECT paxos_sync()');
-		query(qq{SELECT paxos_put('jobs/1', 'x'); $floods{$name} SELECT paxos_delete('jobs/1'); $floods{$name}});
+		query(qq{SELECT setseed(0); SELECT paxos_put('jobs/1', 'x'); $floods{$name} SELECT paxos_delete('jobs/1'); $floods{$name}});
 		is(events($after, 'jobs/'), 'put jobs/1 x, delete jobs/1 x', "do not reset a watcher: $name");
 		is(events($after, $_), 'idle', "... nor one of $_, which has missed nothing") for 'cache/', 'config/';
 	}

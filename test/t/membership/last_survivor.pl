@@ -74,6 +74,10 @@ pass('and both are the same after a restart');
 
 # ---- a crash before the jump, and one before the tables have followed it
 
+my $data = $cluster->node($survivor)->data_dir;
+$cluster->stop($survivor);
+system_or_bail('cp', '-a', $data, "$data.other");
+$cluster->start($survivor);
 $cluster->put($survivor, 'last', 'word');
 $cluster->kill(1);
 $cluster->suspend_at($survivor, 'before_forced_jump');
@@ -88,7 +92,18 @@ $cluster->start($survivor);
 $cluster->wait_for('the jump', sub { slurp_file($cluster->node($survivor)->logfile) =~ /suspended at step "after_forced_jump"/ });
 $cluster->kill($survivor);
 $cluster->node($survivor)->append_conf('postgresql.conf', "paxoskv.suspend_at = ''");
-$cluster->start($survivor);
+
+# Exchanges the database for the other one, and keeps the log.
+sub exchange_database
+{
+	my $log = 'paxoskv/pgsql_tmp_log';
+	system_or_bail('sh', '-ec', "rm -rf '$data.other/$log'; mv '$data/$log' '$data.other/$log'; mv '$data' '$data.old'; mv '$data.other' '$data'; mv '$data.old' '$data.other'");
+	return $cluster->start($survivor);
+}
+exchange_database();
+$cluster->comes_to_show($survivor, 'SELECT role FROM paxos_status()', 'dormant', 'an older copy of the database does not follow the jump');
+$cluster->stop($survivor);
+exchange_database();
 $cluster->wait_for('writes', sub { $cluster->try($survivor, q{SELECT paxos_put('after', 'all')})->{ok} });
 $cluster->kill($survivor);
 $cluster->start($survivor);
