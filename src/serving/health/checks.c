@@ -140,9 +140,12 @@ static void check_cleanup(Checker *checker, enum backlog_kind kind, const char *
 	}
 	if (longest != NULL)
 		report(checker, DEGRADED,
-			   psprintf("%s in partition \"%s\" has been behind for " UINT64_FORMAT
+			   psprintf("%s in %s has been behind for " UINT64_FORMAT
 						" s, and the writes that add to it are slowed down.",
-						work, longest->partition, longest->lasted_ms / 1000),
+						work,
+						longest->partition[0] != '\0' ? psprintf("partition \"%s\"", longest->partition)
+													  : "many partitions",
+						longest->lasted_ms / 1000),
 			   remedy);
 }
 

@@ -264,7 +264,7 @@ static void set_state(ApplyRow *row, const struct key_state *state)
 }
 
 /* If the batch names the row, as a later trim of the history does, it has been read already, and has to change in memory. */
-void fold_add_row(Fold *fold, const struct operation *operation, struct key_state state)
+bool fold_add_row(Fold *fold, const struct operation *operation, struct key_state state)
 {
 	ApplyRow unnamed = probe_for(operation, operation->key, operation->key_length);
 	ApplyRow *row = fold_named_row(fold, operation, operation->key, operation->key_length);
@@ -272,18 +272,19 @@ void fold_add_row(Fold *fold, const struct operation *operation, struct key_stat
 	if (row != NULL)
 	{
 		if (row->exists)
-			return;
+			return false;
 		state.value = memcpy(MemoryContextAlloc(GetMemoryChunkContext(row), state.value_length), state.value,
 							 state.value_length);
 		set_state(row, &state);
-		return;
+		return true;
 	}
 	row = &unnamed;
 	set_state(row, &state);
 	if (store_has_row(row))
-		return;
+		return false;
 	count_row(fold->state, row);
 	store_write_rows(open_store(fold), &row, 1);
+	return true;
 }
 
 enum operation_failure fold_evaluate(Fold *fold, const ApplyRow *row, const struct operation *operation,
@@ -338,16 +339,28 @@ static void count_for_expiry(const struct operation *operation, const ApplyRow *
 {
 	KeyRange partition = {
 		.partition = row->partition, .partition_length = row->partition_length, .start = ""};
+	KeyRange all_partitions = {.partition = "", .start = ""};
 	uint32 name_bytes = row->partition_length + row->key_length;
 	uint64 since = operation->kind == OPERATION_EXPIRE ? get_u64((const uint8 *) operation->operand) : 0;
 
 	if (operation->kind != OPERATION_EXPIRE)
-		backlog_add(backlog_find(BACKLOG_EXPIRY, &partition),
-					cleanup_cost(name_bytes, operation->value_length), revision);
+	{
+		int64 cost = cleanup_cost(name_bytes, operation->value_length);
+
+		backlog_add(backlog_find(BACKLOG_EXPIRY, &partition), cost, revision);
+		backlog_add(backlog_find(BACKLOG_EXPIRY, &all_partitions), cost, revision);
+	}
 	else if (since == EXPIRY_IS_BEHIND || since == EXPIRY_HAS_CAUGHT_UP)
 		backlog_announce_expiry(&partition, since == EXPIRY_IS_BEHIND);
+	else if (since == EXPIRY_ALL_ARE_BEHIND || since == EXPIRY_ALL_HAVE_CAUGHT_UP)
+		backlog_announce_expiry(&all_partitions, since == EXPIRY_ALL_ARE_BEHIND);
 	else if (deletes)
-		backlog_remove(backlog_find(BACKLOG_EXPIRY, &partition), cleanup_cost(name_bytes, row->value_length));
+	{
+		int64 cost = cleanup_cost(name_bytes, row->value_length);
+
+		backlog_remove(backlog_find(BACKLOG_EXPIRY, &partition), cost);
+		backlog_remove(backlog_find(BACKLOG_EXPIRY, &all_partitions), cost);
+	}
 }
 
 static ApplyRow *load_no_ttl_row(Fold *fold)

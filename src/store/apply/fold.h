@@ -75,9 +75,9 @@ static inline uint64 fold_revision(const Fold *fold, const ApplyEntry *entry)
 extern void fold_import(Fold *fold, const ApplyEntry *entry, const struct operation *operation);
 /*
  * Creates the operation's key with this state, without an event, unless it exists.  The row goes into the table at once, so that one short
- * command can create any number of them.
+ * command can create any number of them.  Returns whether it was created.
  */
-extern void fold_add_row(Fold *fold, const struct operation *operation, struct key_state state);
+extern bool fold_add_row(Fold *fold, const struct operation *operation, struct key_state state);
 /* Runs an operation on one key.  A value in the result is NULL unless it is in memory. */
 extern struct operation_result fold_key(Fold *fold, const ApplyEntry *entry,
 										const struct entry_header *header, const struct operation *operation);

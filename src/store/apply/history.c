@@ -34,16 +34,18 @@ static void record(Fold *fold, const ApplyEntry *entry, const struct entry_heade
 	change.role_tag = header->role_tag;
 	change.changed_at_us = header->origin_time_us;
 	put = history_put_of_change(kept->keys.partition, kept->keys.partition_length, &change);
-	fold_add_row(fold, &put,
-				 (struct key_state){.exists = true,
-									.revision = change.revision,
-									.create_revision = change.revision,
-									.value = put.value,
-									.value_length = put.value_length,
-									.written_at_us = change.changed_at_us});
-	fold->state->history_bytes += (int64) put.key_length + put.value_length;
-	backlog_add(backlog_find(BACKLOG_HISTORY, &kept->keys), (int64) put.key_length + put.value_length,
-				change.revision);
+	if (fold_add_row(fold, &put,
+					 (struct key_state){.exists = true,
+										.revision = change.revision,
+										.create_revision = change.revision,
+										.value = put.value,
+										.value_length = put.value_length,
+										.written_at_us = change.changed_at_us}))
+	{
+		fold->state->history_bytes += (int64) put.key_length + put.value_length;
+		backlog_add(backlog_find(BACKLOG_HISTORY, &kept->keys), (int64) put.key_length + put.value_length,
+					change.revision);
+	}
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(memory);
 }
@@ -185,11 +187,11 @@ void history_note_policy(Fold *fold, const ApplyEntry *entry, const struct entry
 	put =
 		history_operation(OPERATION_PUT, history_name(HISTORY_FLOOR, named.keys.partition, named.keys.start),
 						  psprintf(UINT64_FORMAT, fold_revision(fold, entry)));
-	fold_add_row(fold, &put,
-				 (struct key_state){.exists = true,
-									.revision = fold_revision(fold, entry),
-									.create_revision = fold_revision(fold, entry),
-									.value = put.value,
-									.value_length = put.value_length,
-									.written_at_us = header->origin_time_us});
+	(void) fold_add_row(fold, &put,
+						(struct key_state){.exists = true,
+										   .revision = fold_revision(fold, entry),
+										   .create_revision = fold_revision(fold, entry),
+										   .value = put.value,
+										   .value_length = put.value_length,
+										   .written_at_us = header->origin_time_us});
 }

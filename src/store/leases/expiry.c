@@ -6,11 +6,15 @@
  *
  * A partition with more due keys than one command takes gets a *queue* of the buckets that have them.  Each queue has its own share of a
  * command, and so have the keys that have just fallen due.  So no partition waits for the backlog of another (K17).
+ *
+ * If there are too many such partitions, the others share one *common* queue.  Each of them can still pass it with a few keys a second, so a
+ * partition that has no more than that never joins it.
  */
 #include "postgres.h"
 
 #include "access/table.h"
 #include "access/tableam.h"
+#include "common/hashfn.h"
 #include "storage/bufmgr.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
@@ -38,6 +42,10 @@
 /* The time of a bucket whose due keys are all in queues. */
 #define QUEUED_MS (EXPIRY_NEVER - 1)
 #define SHARE_MIN 100
+/* Due keys that find no share and no queue of their own are counted by a hash of their partition.  So many of them pass the common queue. */
+#define FEW_KEYS 10
+#define COUNTERS 65536
+#define COUNTERS_HALVED_MS 1000
 /* Writes begin to wait when their partition has had a queue for this long. */
 #define BEHIND_MS 150
 /* A smaller table is simply read by each new leader. */
@@ -50,6 +58,7 @@
 
 typedef struct Queue
 {
+	bool is_common;
 	char *partition;
 	char *key; /* any of its keys, to announce the backlog with */
 	uint64 since_ms;
@@ -76,6 +85,9 @@ static struct
 	uint64 no_ttl_due_ms;
 	Queue *queues[BACKLOGS_MAX];
 	int n_queues;
+	Queue *common; /* one of those, or NULL */
+	uint8 counters[COUNTERS];
+	uint64 halved_ms;
 } expiry;
 
 /* ---------------------------------------------------------------- pages to read */
@@ -241,10 +253,16 @@ static uint64 time_left_ms(struct key_expiry key)
 static Queue *find_queue(const text *partition)
 {
 	for (int i = 0; i < expiry.n_queues; i++)
-		if (compare_bytes(expiry.queues[i]->partition, (uint32) strlen(expiry.queues[i]->partition),
+		if (!expiry.queues[i]->is_common &&
+			compare_bytes(expiry.queues[i]->partition, (uint32) strlen(expiry.queues[i]->partition),
 						  VARDATA_ANY(partition), VARSIZE_ANY_EXHDR(partition)) == 0)
 			return expiry.queues[i];
 	return NULL;
+}
+
+static bool has_room_for_queue(void)
+{
+	return expiry.n_queues - (expiry.common != NULL) < BACKLOGS_MAX - 1;
 }
 
 static Queue *add_queue(const text *partition, const text *key)
@@ -255,6 +273,8 @@ static Queue *add_queue(const text *partition, const text *key)
 	queue->partition = text_to_cstring(partition);
 	queue->key = text_to_cstring(key);
 	queue->since_ms = clock_ms();
+	if ((queue->is_common = !has_room_for_queue()))
+		expiry.common = queue;
 	MemoryContextSwitchTo(caller);
 	return expiry.queues[expiry.n_queues++] = queue;
 }
@@ -264,6 +284,8 @@ static void drop_queue(int position)
 	Queue *queue = expiry.queues[position];
 
 	expiry.queues[position] = expiry.queues[--expiry.n_queues];
+	if (queue->is_common)
+		expiry.common = NULL;
 	pfree(queue->partition);
 	pfree(queue->key);
 	pfree(queue);
@@ -288,7 +310,8 @@ typedef struct Search
 	struct shard_holdings shard;
 	uint64 now_ms;
 	uint32 n_pages;
-	int64 share; /* what the partitions without a queue may still add to the command */
+	int64 share;     /* what the partitions without a queue may still add to the command */
+	int64 few_share; /* and beyond that, those with few due keys */
 	struct operation *operations;
 	uint32 n;
 } Search;
@@ -324,6 +347,22 @@ static uint64 take_key(Search *search, uint64 since)
 	Queue *queue = find_queue(partition);
 	int64 *share = queue != NULL ? &queue->share : &search->share;
 
+	if (queue == NULL && (expiry.common != NULL || (*share <= 0 && !has_room_for_queue())))
+	{
+		uint8 *counter = &expiry.counters[hash_bytes((const unsigned char *) VARDATA_ANY(partition),
+													 (int) VARSIZE_ANY_EXHDR(partition)) %
+										  COUNTERS];
+
+		if (*share <= 0 && *counter < FEW_KEYS)
+		{
+			if (search->few_share <= 0)
+				return search->now_ms;
+			share = &search->few_share;
+		}
+		else if (*share <= 0 && (queue = expiry.common) != NULL)
+			share = &queue->share;
+		*counter += *counter < PG_UINT8_MAX;
+	}
 	if (*share > 0)
 	{
 		if (add_expiry(search, text_to_cstring(partition), text_to_cstring(key), since))
@@ -332,8 +371,6 @@ static uint64 take_key(Search *search, uint64 since)
 				search->row->tts_isnull[KV_VALUE - 1] ? 0 : kv_text_length(columns[KV_VALUE - 1]));
 		return search->now_ms + RETRY_MS;
 	}
-	if (queue == NULL && expiry.n_queues == BACKLOGS_MAX)
-		return search->now_ms;
 	set_queued(queue != NULL ? queue : add_queue(partition, key), expiry.open_bucket, true);
 	return QUEUED_MS;
 }
@@ -389,13 +426,16 @@ static void read_queues(Search *search, int64 budget)
 	int n = expiry.n_queues;
 
 	for (int i = 0; i < n; i++)
-		expiry.queues[i]->share = Max(budget / n, SHARE_MIN);
+		expiry.queues[i]->share = expiry.common != NULL ? SHARE_MIN : Max(budget / n, SHARE_MIN);
+	if (expiry.common != NULL)
+		expiry.common->share = budget / 2;
 	for (int i = 0; i < n; i++)
 	{
 		Queue *queue = expiry.queues[i];
+		uint32 pages_max = queue->is_common ? PAGES_PER_TURN : PAGES_PER_TURN / n;
 
 		search->n_pages = 0;
-		while (queue->share > 0 && queue->n_buckets > 0 && search->n_pages < (uint32) (PAGES_PER_TURN / n))
+		while (queue->share > 0 && queue->n_buckets > 0 && search->n_pages < pages_max)
 			if (queue->has_bucket[queue->next_bucket])
 				read_bucket(search, queue->next_bucket);
 			else
@@ -409,8 +449,7 @@ static bool read_due_buckets(Search *search)
 	bool has_keys = false;
 	int n_left = EXPIRY_BUCKETS;
 
-	for (search->n_pages = 0; n_left > 0 && search->n_pages < PAGES_PER_TURN &&
-							  (search->share > 0 || expiry.n_queues < BACKLOGS_MAX);
+	for (search->n_pages = 0; n_left > 0 && search->n_pages < PAGES_PER_TURN && search->few_share > 0;
 		 n_left--)
 	{
 		if (expiry_board_due(expiry.next_bucket) <= search->now_ms)
@@ -430,11 +469,13 @@ static void announce_queues(Search *search)
 	for (int i = expiry.n_queues - 1; i >= 0; i--)
 	{
 		Queue *queue = expiry.queues[i];
+		uint64 behind = queue->is_common ? EXPIRY_ALL_ARE_BEHIND : EXPIRY_IS_BEHIND;
+		uint64 caught_up = queue->is_common ? EXPIRY_ALL_HAVE_CAUGHT_UP : EXPIRY_HAS_CAUGHT_UP;
 
 		queue->is_announced |= queue->n_buckets > 0 && search->now_ms >= queue->since_ms + BEHIND_MS;
 		if (queue->is_announced)
 			(void) add_expiry(search, pstrdup(queue->partition), pstrdup(queue->key),
-							  queue->n_buckets > 0 ? EXPIRY_IS_BEHIND : EXPIRY_HAS_CAUGHT_UP);
+							  queue->n_buckets > 0 ? behind : caught_up);
 		if (queue->n_buckets == 0)
 			drop_queue(i);
 	}
@@ -451,10 +492,16 @@ static void begin_search(Search *search)
 	expiry.has_times = true;
 	if (expiry.is_in_bucket)
 		expiry_board_set(expiry.open_bucket, 0);
+	if (search->now_ms >= expiry.halved_ms + COUNTERS_HALVED_MS)
+	{
+		for (int i = 0; i < COUNTERS; i++)
+			expiry.counters[i] /= 2;
+		expiry.halved_ms = search->now_ms;
+	}
 	InitDirtySnapshot(search->dirty);
 	search->row = table_slot_create(search->table, NULL);
 	search->operations =
-		palloc((2 * search->share + BACKLOGS_MAX * (SHARE_MIN + 1)) * sizeof(struct operation));
+		palloc((3 * search->share + BACKLOGS_MAX * (SHARE_MIN + 1)) * sizeof(struct operation));
 	if (!(search->is_shard = state != NULL))
 		return;
 	search->shard = shard_holdings_of(state);
@@ -463,7 +510,7 @@ static void begin_search(Search *search)
 
 bool expiry_delete_keys(int64 budget)
 {
-	Search search = {.now_ms = clock_ms(), .share = budget};
+	Search search = {.now_ms = clock_ms(), .share = budget, .few_share = budget / 2};
 	bool checks_no_ttl = search.now_ms >= expiry.no_ttl_due_ms;
 	bool has_more;
 

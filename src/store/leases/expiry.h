@@ -17,7 +17,7 @@ extern void expiry_mark(struct lease_mark now, bool leads);
 extern uint64 expiry_has_keys_for_ms(void);
 /* Takes the cluster's marks after a tick of this turn.  "are_new" says that another leader had ticked last. */
 extern void expiry_credit(Marks marks, bool are_new);
-/* Submits a command that deletes expired keys, up to twice the budget of cleanup_cost().  Returns whether it has more to do. */
+/* Submits a command that deletes expired keys, up to about twice the budget of cleanup_cost().  Returns whether it has more to do. */
 extern bool expiry_delete_keys(int64 budget);
 /* Whether the marks belong to the present state, which a restore may have replaced during this turn. */
 extern bool expiry_marks_are_valid(void);

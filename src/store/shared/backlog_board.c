@@ -16,9 +16,11 @@
 #define HISTORY_SLACK_BYTES (256 * 1024)
 /* What a record takes besides the key and the value. */
 #define RECORD_BYTES 60
+/* In the backlog of all partitions, a command of at most this cost does not wait behind larger ones, which are usually another tenant's. */
+#define SMALL_COST 8
 
 /* A backlog is forgotten if nothing is removed for so long, so that neither a wrong account nor a former leader can block writes for good. */
-static const uint64 patience_ms[N_BACKLOG_KINDS] = {[BACKLOG_EXPIRY] = 3000, [BACKLOG_HISTORY] = 60000};
+static const uint64 patience_ms[N_BACKLOG_KINDS] = {[BACKLOG_EXPIRY] = 3000, [BACKLOG_HISTORY] = 8000};
 
 struct Backlog
 {
@@ -84,6 +86,7 @@ static uint64 behind_for_ms(Backlog *backlog, uint64 now_ms)
 struct backlog_report backlog_board_report(enum backlog_kind kind)
 {
 	struct backlog_report report = {0};
+	bool are_all_behind = false;
 	uint64 now_ms = clock_ms();
 
 	for (int i = 0; i < board->n[kind]; i++)
@@ -91,6 +94,7 @@ struct backlog_report backlog_board_report(enum backlog_kind kind)
 		Backlog *backlog = &board->backlogs[kind][i];
 		uint64 ms = behind_for_ms(backlog, now_ms);
 
+		are_all_behind |= ms > 0 && backlog->partition_length == 0;
 		if (ms <= report.lasted_ms)
 			continue;
 		report = (struct backlog_report){.lasted_ms = ms};
@@ -98,6 +102,8 @@ struct backlog_report backlog_board_report(enum backlog_kind kind)
 			   pg_encoding_mbcliplen(PG_UTF8, backlog->partition, (int) backlog->partition_length,
 									 sizeof(report.partition) - 1));
 	}
+	if (are_all_behind)
+		report.partition[0] = '\0';
 	return report;
 }
 
@@ -238,7 +244,7 @@ static int64 cost_of(const Backlog *backlog, const struct operation *operation)
 		while (command_next(&part, &inner) == DECODE_OK)
 			cost += inner.kind != OPERATION_PREPARE ? cost_of(backlog, &inner) : 0;
 	if (!operation_is_of_keys(operation) || !operation_type(operation)->writes ||
-		!operation_meets_range(operation, &keys))
+		(backlog->partition_length > 0 && !operation_meets_range(operation, &keys)))
 		return cost;
 	if (backlog->kind == BACKLOG_HISTORY)
 		return (int64) name_bytes + operation->value_length + RECORD_BYTES;
@@ -281,6 +287,8 @@ bool backlog_admits(enum backlog_kind *kind)
 
 		SpinLockAcquire(&backlog->lock);
 		ahead = Max(places[i].ticket - backlog->left, 0);
+		if (backlog->partition_length == 0 && places[i].cost <= SMALL_COST)
+			ahead = 0;
 		if (backlog->size <= backlog->allowance)
 			admits = backlog->size + ahead <= backlog->allowance;
 		else

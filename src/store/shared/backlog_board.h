@@ -18,6 +18,9 @@
 /* The keeper announces a backlog of expired keys, and its end, with expiries that count from a revision that no key has. */
 #define EXPIRY_IS_BEHIND 0
 #define EXPIRY_HAS_CAUGHT_UP PG_UINT64_MAX
+/* The same for the backlog of more partitions than it has queues for.  That one has an empty partition, and all writes of a TTL feed it. */
+#define EXPIRY_ALL_ARE_BEHIND (PG_UINT64_MAX - 1)
+#define EXPIRY_ALL_HAVE_CAUGHT_UP (PG_UINT64_MAX - 2)
 
 typedef struct Backlog Backlog;
 
@@ -29,7 +32,7 @@ static inline int64 cleanup_cost(uint32 name_bytes, uint32 value_bytes)
 
 extern Size backlog_board_shmem_size(void);
 extern void backlog_board_attach(void *memory, bool first);
-/* Describes the backlog of that kind that has lasted longest. */
+/* Describes the backlog of that kind that has lasted longest.  It names no partition while all of them are behind. */
 extern struct backlog_report backlog_board_report(enum backlog_kind kind);
 
 /* ---- apply, or the process that applies in its place */

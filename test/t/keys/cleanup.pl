@@ -44,6 +44,20 @@ subtest 'a quota covers the history' => sub {
 	$cluster->query($leader, "SELECT paxos_keep_history('', NULL, 'tenant')");
 };
 
+subtest 'a history does not block writes without a reason' => sub {
+	my $repeat = "SELECT paxos_txn('[]', (SELECT jsonb_agg(jsonb_build_object('op', 'put', 'partition', 'menu', 'key', 'k', 'value', repeat('x', 3000))) "
+	  . "FROM generate_series(1, 500)), '[]')";
+	my $put = "SELECT paxos_put('other', 1, 'menu')";
+	$cluster->query($leader, "SELECT paxos_keep_history('', '1 day', 'menu', max_bytes => 50000); $repeat");
+	is($cluster->try($leader, "SET paxoskv.commit_timeout = '6s'; $put")->{state}, '00000', 'a key that one command changes many times counts once');
+
+	$cluster->suspend_worker($leader, 'lease keeper');
+	$cluster->query($leader, "SELECT paxos_put('large', repeat('x', 500000), 'menu'), paxos_delete('large', 'menu')");
+	is($cluster->try($leader, "SET paxoskv.commit_timeout = '40s'; $put")->{state}, '00000', 'a backlog from which nothing is removed is forgotten');
+	$cluster->resume($leader);
+	$cluster->query($leader, "SELECT paxos_keep_history('', NULL, 'menu')");
+};
+
 subtest 'a new leader of a large table' => sub {
 	my $marked = "SELECT paxos_get('no-ttl', 'paxoskv:leases')";
 	my $reads = "SELECT heap_blks_read + heap_blks_hit FROM pg_statio_all_tables WHERE relid = 'paxoskv.kv'::regclass";
@@ -70,15 +84,17 @@ subtest 'a new leader of a large table' => sub {
 $cluster->stop($_) for $cluster->ids;
 
 # Each command takes over a second here, and can delete only a few hundred of these long keys.
-subtest 'a backlog of expired keys' => sub {
+sub check_expired_backlog
+{
+	my ($partition, $refused, $shown) = @_;
 	my $slow = PaxosKV::Cluster->new(nodes => 1, faults => [1], conf => "paxoskv.commit_timeout = '30s'\npaxoskv.election_timeout = 10000\n");
-	my $left = "SELECT count(*) FROM paxoskv.kv WHERE partition = 'cache'";
-	$slow->query(1, "SELECT paxos_txn('[]', (SELECT jsonb_agg(jsonb_build_object('op', 'put', 'partition', 'cache', 'key', rpad(b || '/' || i, 1000), "
+	my $left = "SELECT count(*) FROM paxoskv.kv WHERE partition LIKE 'cache%'";
+	$slow->query(1, "SELECT paxos_txn('[]', (SELECT jsonb_agg(jsonb_build_object('op', 'put', 'partition', $partition, 'key', rpad(b || '/' || i, 1000), "
 		  . "'value', 1, 'ttl', 4)) FROM generate_series(1, 3000) AS i), '[]') FROM generate_series(1, 10) AS b");
 	$slow->fault(1, 'sync 1100 pgsql_tmp_log/segment');
-	$slow->wait_for('health to show the backlog', sub { $slow->try(1, $checks)->{out} =~ /^expiry: .* partition "cache" has been behind/ });
+	$slow->wait_for('health to show the backlog', sub { $slow->try(1, $checks)->{out} =~ /^expiry: .* $shown has been behind/ });
 	my $refusal = $slow->try(1, "SET paxoskv.commit_timeout = '1s'; SELECT paxos_txn('[]', (SELECT jsonb_agg(jsonb_build_object('op', 'put', "
-		  . "'partition', 'cache', 'key', i::text, 'value', 1, 'ttl', 1)) FROM generate_series(1, 20000) AS i), '[]')");
+		  . "'partition', '$refused', 'key', i::text, 'value', 1, 'ttl', 1)) FROM generate_series(1, 60000) AS i), '[]')");
 	like("$refusal->{state} $refusal->{err}", qr/^53000 .*faster than expired ones/s, 'a write that adds to it has to wait');
 	$slow->query(1, "SELECT paxos_put('code', 1, ttl => '1 s', partition => 'codes'), paxos_lease('1 s')");
 	$slow->comes_to_show(1, "SELECT (SELECT count(*) FROM paxoskv.kv WHERE partition = 'codes') + (SELECT count(*) FROM paxoskv.leases)", 0,
@@ -87,6 +103,10 @@ subtest 'a backlog of expired keys' => sub {
 	$slow->fault(1);
 	$slow->comes_to_show(1, $left, 0, 'it goes in the end');
 	$slow->comes_to_show(1, $checks, '', '... also from health');
-};
+	return $slow->stop(1);
+}
+
+subtest 'a backlog of expired keys' => \&check_expired_backlog, "'cache'", 'cache', 'partition "cache"';
+subtest 'a backlog in more partitions than there are queues' => \&check_expired_backlog, "'cache' || (i - 1) / 10", 'cache-new', 'many partitions';
 
 done_testing();
