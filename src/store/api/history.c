@@ -41,6 +41,15 @@ typedef struct HistoryRead
 	List *roles; /* of RoleNames, as they were needed */
 } HistoryRead;
 
+static HistoryDates *read_dates(const HistoryRead *read, const KeptHistory *kept)
+{
+	Witness start = {.revision = pg_atomic_read_u64(&paxos_shared->policy.start_revision)};
+
+	pg_read_barrier();
+	start.date = (TimestampTz) pg_atomic_read_u64(&paxos_shared->policy.start_date);
+	return history_dates_read(kept, &read->keys, read->is_one_key, start);
+}
+
 /* ---------------------------------------------------------------- paxos_history() */
 
 typedef struct RoleName
@@ -95,7 +104,7 @@ static void give_change(const KeyChange *change, void *argument)
 		row_add_bytes_as_text(&row, change->after.value, change->after.value_length);
 	else
 		row_add_null(&row);
-	row_add(&row, TimestampTzGetDatum(history_date_of(read->dates, change->revision)));
+	row_add(&row, TimestampTzGetDatum(history_date_of(read->dates, change)));
 	row_add_text_or_null(&row, role);
 	row_put(read->fcinfo, &row);
 	MemoryContextSwitchTo(caller);
@@ -104,7 +113,7 @@ static void give_change(const KeyChange *change, void *argument)
 
 static void give_changes(HistoryRead *read, const KeptHistory *kept)
 {
-	read->dates = history_dates_read(kept, &read->keys);
+	read->dates = read_dates(read, kept);
 	history_walk(&read->keys, give_change, read);
 }
 
@@ -149,11 +158,10 @@ static void give_version(const KeyChange *change, void *argument)
 }
 
 /* Returns false, without any rows, if the history does not reach back to the revision.  Of one key, it can go further than its floor. */
-static bool give_versions(HistoryRead *read, const KeptHistory *kept)
+static bool give_versions(HistoryRead *read, bool is_covered)
 {
 	KeyChange change = {
 		.key = read->keys.start, .key_length = read->keys.start_length, .until = PG_UINT64_MAX};
-	bool is_covered = read->revision >= kept->floor;
 
 	if (!read->is_one_key)
 	{
@@ -176,22 +184,22 @@ static void give_as_of_revision(HistoryRead *read, const KeptHistory *kept)
 						errmsg("revision %llu does not exist yet in this cluster",
 							   (unsigned long long) read->revision),
 						errhint("Pass a revision that a write, paxos_history() or paxos_sync() returned.")));
-	if (!give_versions(read, kept))
+	if (!give_versions(read, read->revision >= kept->floor))
 		raise_gone(read->revision, kept->floor);
 }
 
 static void give_as_of_time(HistoryRead *read, const KeptHistory *kept)
 {
 	TimestampTz time = DatumGetTimestampTz(read->fcinfo->args[0].value);
-	const HistoryDates *dates = history_dates_read(kept, &read->keys);
+	const HistoryDates *dates = read_dates(read, kept);
 
 	read->revision = history_revision_at(dates, time);
-	if (!give_versions(read, kept))
+	if (!give_versions(read, time >= history_earliest_date(dates)))
 		ereport(ERROR, (errcode(ERRCODE_REVISION_GONE),
 						errmsg("the history of these keys does not reach back to %s",
 							   pstrdup(timestamptz_to_str(time))),
 						errdetail("The earliest time that can be read is %s.",
-								  timestamptz_to_str(history_date_of(dates, kept->floor))),
+								  timestamptz_to_str(history_earliest_date(dates))),
 						errhint("Read a later time, or restore a backup. To keep more, raise the limits with "
 								"paxos_keep_history().")));
 }

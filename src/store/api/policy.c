@@ -92,7 +92,7 @@ static ClientResult submit_change(const PolicyChange *change, FunctionCallInfo f
 	{
 		client_check_write_allowed();
 		return directory_change_policy(
-			&(Command){change->operations, change->n, request_id.data, request_id.length, NULL, 0, 0},
+			&(Command){change->operations, change->n, request_id.data, request_id.length, NULL, 0},
 			change->quota_partition);
 	}
 	return command_submit(change->operations, change->n, request_id.data, request_id.length);

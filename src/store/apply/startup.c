@@ -347,6 +347,10 @@ void apply_begin(ApplyWorker *apply)
 	read_tables(apply);
 	expiry_board_invalidate();
 	backlog_forget_all();
+	pg_atomic_write_u64(&paxos_shared->policy.start_date, (uint64) GetCurrentTimestamp());
+	pg_write_barrier();
+	pg_atomic_write_u64(&paxos_shared->policy.start_revision,
+						apply->state.applied + apply->state.revision_offset);
 	wait_for_cluster(apply);
 	apply->stopped = false;
 	watch_wake_all();

@@ -3,10 +3,14 @@
  *
  * A stored date is the clock of the node that took the write.  The longest sequence of plausible dates that does not fall is trusted, and
  * each of the others is moved just far enough to lie between its neighbors.
+ *
+ * The keys of a range may have been written in different shards, whose revisions are unrelated.  Changes from before their history's floor was
+ * created and dated are therefore *settled*: they keep their dates, and count as made at any time that can be read.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "store/catalog/history_dates.h"
@@ -25,6 +29,15 @@ struct HistoryDates
 	DatedRevision *items; /* by revision */
 	int64 n;
 	int64 capacity;
+	const KeptHistory *kept;
+	bool is_one_key;
+	TimestampTz now;
+	TimestampTz floor_date;
+	TimestampTz earliest;
+	uint64 last_settled;
+	uint64 last_unrecorded; /* of the changes that are not settled */
+	Witness start;
+	List *witnesses; /* NIL until they are needed */
 };
 
 static int compare_revisions(const void *left, const void *right)
@@ -49,10 +62,23 @@ static void sort_and_merge(HistoryDates *dates)
 	dates->n = n;
 }
 
+static bool is_settled(const HistoryDates *dates, const KeyChange *change)
+{
+	return !dates->is_one_key && change->revision <= dates->kept->create_revision &&
+		   change->changed_at_us - EPOCH_US <= Min(dates->floor_date, dates->now);
+}
+
 static void add_change(const KeyChange *change, void *argument)
 {
 	HistoryDates *dates = argument;
 
+	if (is_settled(dates, change))
+	{
+		dates->last_settled = Max(dates->last_settled, change->revision);
+		return;
+	}
+	if (!change->is_recorded)
+		dates->last_unrecorded = Max(dates->last_unrecorded, change->revision);
 	if (dates->n == dates->capacity)
 	{
 		sort_and_merge(dates);
@@ -62,20 +88,60 @@ static void add_change(const KeyChange *change, void *argument)
 	dates->items[dates->n++] = (DatedRevision){change->revision, change->changed_at_us - EPOCH_US, -1};
 }
 
-/*
- * No change lies in the future, nor before a floor that was written earlier.  If the floor itself lies in the future, either it or this
- * node's clock is wrong, and neither is a guide.
- */
-static bool is_plausible(const DatedRevision *item, const KeptHistory *kept, TimestampTz now)
+/* No change lies in the future, nor before a floor that was written earlier, unless that floor lies in the future itself. */
+static bool is_plausible(const HistoryDates *dates, const DatedRevision *item)
 {
-	TimestampTz floor_date = kept->floor_date_us - EPOCH_US;
+	return item->date <= dates->now && (item->revision <= dates->kept->floor_revision ||
+										item->date >= dates->floor_date || dates->floor_date > dates->now);
+}
 
-	return floor_date > now ||
-		   (item->date <= now && (item->revision <= kept->floor_revision || item->date >= floor_date));
+static void add_witness(HistoryDates *dates, uint64 revision, TimestampTz date)
+{
+	Witness *witness = palloc(sizeof(*witness));
+
+	*witness = (Witness){revision, date};
+	dates->witnesses = lappend(dates->witnesses, witness);
+}
+
+/* The keeper writes a mark now and then for as long as there is a history (K12).  The start of apply covers the time before the first one. */
+static void read_witnesses(HistoryDates *dates)
+{
+	KeyRange marks =
+		key_range_of_prefix(LEASES_PARTITION, strlen(LEASES_PARTITION), "mark/", strlen("mark/"));
+	KvScan scan;
+
+	add_witness(dates, dates->start.revision, dates->start.date);
+	kv_scan_begin(&scan, &marks, GetActiveSnapshot());
+	while (kv_scan_next(&scan))
+	{
+		uint64 through;
+
+		(void) lease_read_number(scan.key + marks.start_length, scan.key_length - marks.start_length,
+								 &through);
+		add_witness(dates, through, DatumGetTimestampTz(scan.columns[KV_WRITTEN_AT - 1]));
+	}
+	kv_scan_end(&scan);
+}
+
+/* Returns the earliest date within the bounds at which the revision is known to have existed, or else the upper bound. */
+static TimestampTz witnessed_date(HistoryDates *dates, uint64 revision, TimestampTz after, TimestampTz until)
+{
+	ListCell *cell;
+
+	if (dates->witnesses == NIL)
+		read_witnesses(dates);
+	foreach (cell, dates->witnesses)
+	{
+		const Witness *witness = lfirst(cell);
+
+		if (witness->revision >= revision && witness->date > after)
+			until = Min(until, witness->date);
+	}
+	return until;
 }
 
 /* Links the longest sequence of plausible dates that does not fall, and returns its last position, or -1. */
-static int64 find_trusted(HistoryDates *dates, const KeptHistory *kept, TimestampTz now)
+static int64 find_trusted(HistoryDates *dates)
 {
 	/* Of the sequences with each length, this has the one that ends with the earliest date. */
 	int64 *ends = palloc_extended(dates->n * sizeof(int64), MCXT_ALLOC_HUGE);
@@ -85,7 +151,7 @@ static int64 find_trusted(HistoryDates *dates, const KeptHistory *kept, Timestam
 	{
 		int64 low = 0;
 
-		if (!is_plausible(&dates->items[i], kept, now))
+		if (!is_plausible(dates, &dates->items[i]))
 			continue;
 		for (int64 high = longest; low < high;)
 			if (dates->items[ends[(low + high) / 2]].date <= dates->items[i].date)
@@ -99,18 +165,42 @@ static int64 find_trusted(HistoryDates *dates, const KeptHistory *kept, Timestam
 	return longest > 0 ? ends[longest - 1] : -1;
 }
 
-HistoryDates *history_dates_read(const KeptHistory *kept, const KeyRange *keys)
+/* Whatever is missing precedes the floor's date, and also each change that was made in this shard after the floor's revision. */
+static TimestampTz find_earliest(HistoryDates *dates)
+{
+	uint64 floor = Max(dates->kept->floor, dates->kept->create_revision);
+	TimestampTz earliest = dates->floor_date;
+
+	if (earliest > dates->now)
+		earliest = witnessed_date(dates, floor, DT_NOBEGIN, GetCurrentTransactionStartTimestamp());
+	for (int64 i = 0; i < dates->n; i++)
+		if (dates->items[i].revision <= dates->last_unrecorded)
+			earliest = Max(earliest, dates->items[i].date);
+		else if (dates->items[i].revision > floor)
+			return Min(earliest, dates->items[i].date);
+	return earliest;
+}
+
+HistoryDates *history_dates_read(const KeptHistory *kept, const KeyRange *keys, bool is_one_key,
+								 Witness start)
 {
 	HistoryDates *dates = palloc(sizeof(*dates));
-	/* A change from the future is dated just before now(), so that a read as of now() has it. */
+	/* A change from the future is dated before now(), so that a read as of now() has it. */
 	TimestampTz next = GetCurrentTransactionStartTimestamp();
+	TimestampTz first;
 	int64 trusted;
 
-	*dates = (HistoryDates){.items = palloc(64 * sizeof(DatedRevision)), .capacity = 64};
-	add_change(&(KeyChange){.revision = kept->floor, .changed_at_us = kept->floor_date_us}, dates);
+	*dates = (HistoryDates){.items = palloc(64 * sizeof(DatedRevision)),
+							.capacity = 64,
+							.kept = kept,
+							.is_one_key = is_one_key,
+							.start = start,
+							.now = GetCurrentTimestamp(),
+							.floor_date = kept->floor_date_us - EPOCH_US};
+	first = dates->floor_date <= dates->now ? dates->floor_date : DT_NOBEGIN;
 	history_walk(keys, add_change, dates);
 	sort_and_merge(dates);
-	trusted = find_trusted(dates, kept, GetCurrentTimestamp());
+	trusted = find_trusted(dates);
 	for (int64 i = dates->n - 1; i >= 0; i--)
 		if (i == trusted)
 		{
@@ -120,22 +210,34 @@ HistoryDates *history_dates_read(const KeptHistory *kept, const KeyRange *keys)
 		else
 		{
 			next--;
+			if (dates->items[i].date > dates->now)
+				next = witnessed_date(dates, dates->items[i].revision,
+									  trusted >= 0 ? dates->items[trusted].date : first, next);
 			dates->items[i].date = Min(dates->items[i].date, next);
 		}
 	/* With equal dates, the earlier version could not be read as of any time. */
 	for (int64 i = 1; i < dates->n; i++)
 		dates->items[i].date = Max(dates->items[i].date, dates->items[i - 1].date + 1);
+	dates->earliest = find_earliest(dates);
 	return dates;
 }
 
-TimestampTz history_date_of(const HistoryDates *dates, uint64 revision)
+TimestampTz history_date_of(const HistoryDates *dates, const KeyChange *change)
 {
-	const DatedRevision *item = bsearch(&(DatedRevision){.revision = revision}, dates->items, dates->n,
-										sizeof(DatedRevision), compare_revisions);
+	const DatedRevision *item;
 
+	if (is_settled(dates, change))
+		return change->changed_at_us - EPOCH_US;
+	item = bsearch(&(DatedRevision){.revision = change->revision}, dates->items, dates->n,
+				   sizeof(DatedRevision), compare_revisions);
 	if (item == NULL)
-		elog(ERROR, "revision %llu of a history has no date", (unsigned long long) revision);
+		elog(ERROR, "revision %llu of a history has no date", (unsigned long long) change->revision);
 	return item->date;
+}
+
+TimestampTz history_earliest_date(const HistoryDates *dates)
+{
+	return dates->earliest;
 }
 
 uint64 history_revision_at(const HistoryDates *dates, TimestampTz time)
@@ -144,5 +246,5 @@ uint64 history_revision_at(const HistoryDates *dates, TimestampTz time)
 
 	while (n > 0 && dates->items[n - 1].date > time)
 		n--;
-	return n > 0 ? dates->items[n - 1].revision : 0;
+	return Max(dates->last_settled, n > 0 ? dates->items[n - 1].revision : 0);
 }

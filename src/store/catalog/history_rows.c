@@ -7,6 +7,8 @@
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
+#include "base/bytes.h"
+#include "libs/command/shards.h"
 #include "store/catalog/history_rows.h"
 #include "store/catalog/policy_rows.h"
 
@@ -162,6 +164,20 @@ KeyRange history_floor_range(const KeptHistory *kept)
 	const char *name = history_name(HISTORY_FLOOR, kept->keys.partition, kept->keys.start);
 
 	return key_range_of_key(HISTORY_PARTITION, strlen(HISTORY_PARTITION), name, (uint32) strlen(name));
+}
+
+struct operation history_import_of_floor(const KeptHistory *kept)
+{
+	struct operation import = history_operation(OPERATION_IMPORT, history_floor_range(kept).start,
+												psprintf(UINT64_FORMAT, kept->floor));
+	uint8 *operand = palloc(SHARD_IMPORT_BYTES);
+
+	put_u64(operand, kept->floor_revision);
+	put_u64(operand + 8, kept->create_revision);
+	put_u64(operand + 16, (uint64) kept->floor_date_us);
+	import.operand = (const char *) operand;
+	import.operand_length = SHARD_IMPORT_BYTES;
+	return import;
 }
 
 /* ---------------------------------------------------------------- records */

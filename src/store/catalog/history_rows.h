@@ -6,7 +6,7 @@
  *
  *	 floor/<length>/<partition>/<prefix>
  *		"<revision>": every later change of a key with this prefix has a record.  Apply records changes for as long as this row exists.
- *		The row has the date of that revision, or a later one.  Retention counts from its create revision at the earliest.
+ *		No change whose record is gone was later than the row's date.  Retention counts from its create revision at the earliest.
  *	 <length>/<partition>/<key> 0x01 0x01 <revision in 16 hexadecimal digits>
  *		"<role tag> <1 if the key expired, else 0> <revision> <create revision> <written at> <value>": a *record* of the change at that
  *		revision.  The last four fields describe the key before the change, and the revisions are 0 if it did not exist.  The row's own time
@@ -69,6 +69,8 @@ extern KeyRange history_records_range(const KeyRange *keys);
 extern KeyRange history_records_after(const KeyRange *key, uint64 revision); /* of one key */
 /* Returns an operation on such a row, which points to the given strings.  The value is NULL except for a put. */
 extern struct operation history_operation(enum operation_kind kind, const char *key, const char *value);
+/* Returns an operation that writes the floor's row as described.  Unlike a put, it need not take the date from its command's header. */
+extern struct operation history_import_of_floor(const KeptHistory *kept);
 
 /* ---------------------------------------------------------------- changes */
 

@@ -228,8 +228,6 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 {
 	int64 now_us = GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
 
-	if (submission->command.date_us != 0)
-		now_us = submission->command.date_us;
 	if (submission->fence != NULL)
 		fence_encode(bytes, (uint32) paxoskv_node_id, now_us, submission->fence);
 	else
@@ -573,8 +571,7 @@ static ClientResult run_counted(Submission *submission, CallKind kind)
 static ClientResult submit_operations(CallKind kind, const struct operation *operations, uint32 n_operations,
 									  const char *request_id, uint32 request_id_length)
 {
-	Submission submission = {
-		.command = {operations, n_operations, request_id, request_id_length, NULL, 0, 0}};
+	Submission submission = {.command = {operations, n_operations, request_id, request_id_length, NULL, 0}};
 
 	return run_counted(&submission, kind);
 }
@@ -685,7 +682,7 @@ ClientResult command_submit_checked(const struct operation *operations, uint32 n
 									const char *request_id, uint32 request_id_length)
 {
 	Submission submission = {
-		.command = {operations, n_operations, request_id, request_id_length, operations, n_operations, 0}};
+		.command = {operations, n_operations, request_id, request_id_length, operations, n_operations}};
 
 	return run_counted(&submission, call_kind_of(operations, n_operations));
 }
@@ -763,7 +760,7 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 								   const char *request_id, const CommandWatch *watch, uint64 *slot)
 {
 	Submission submission = {
-		.command = {operations, n_operations, request_id, (uint32) strlen(request_id), NULL, 0, 0}};
+		.command = {operations, n_operations, request_id, (uint32) strlen(request_id), NULL, 0}};
 	bool has_request_id = submission.command.request_id_length > 0;
 	uint32 size = checked_size(&submission);
 	struct remembered remembered;
@@ -803,8 +800,7 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 bool client_is_remembered(const struct operation *operations, uint32 n_operations, const char *request_id,
 						  uint32 request_id_length, ClientResult *result)
 {
-	Submission submission = {
-		.command = {operations, n_operations, request_id, request_id_length, NULL, 0, 0}};
+	Submission submission = {.command = {operations, n_operations, request_id, request_id_length, NULL, 0}};
 
 	client_require_preloaded();
 	client_check_write_allowed();

@@ -21,7 +21,6 @@ typedef struct Command
 	/* The operations on whose keys the caller needs privileges; NULL if these are not checked. */
 	const struct operation *checked;
 	uint32 n_checked;
-	int64 date_us; /* the time to store with its writes, since 1970; 0 for the present */
 } Command;
 
 /* Set by hooks.c.  In a shard, it submits each command whose keys have an owner, here or elsewhere (section N). */

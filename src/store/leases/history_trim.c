@@ -28,6 +28,8 @@
 /* Reading a record is so many times cheaper than deleting it. */
 #define READS_PER_DELETE 20
 #define IDLE_MS 1000
+/* A trim begins with a put of the floor, which has its condition, and an import, which sets its date. */
+#define FLOOR_OPERATIONS 2
 /* Sizes are summed by the logarithm of the distance from the newest revision, in steps of about 4%. */
 #define CLASSES_PER_DOUBLING 16
 #define AGE_CLASSES (64 * CLASSES_PER_DOUBLING + 1)
@@ -37,6 +39,7 @@ typedef struct Pass
 	bool is_running;
 	HistoryLimits limits;
 	uint64 create_revision; /* of the history's floor, which a move changes */
+	bool is_importing;      /* a move is bringing some of the history's keys, whose records the pass skips */
 	uint64 newest;          /* the applied revision at its beginning */
 	uint64 begun_bytes;     /* recorded_bytes() at that time */
 	uint64 due_bytes;       /* once it has ended: the next pass is due when that has reached this value */
@@ -104,19 +107,20 @@ static uint64 last_outdated(const Pass *pass)
 	return low;
 }
 
-static bool is_due(const Pass *pass, const KeptHistory *kept, uint64 recorded)
+static bool is_due(const Pass *pass, uint64 recorded)
 {
-	return recorded >= pass->due_bytes || kept->create_revision != pass->create_revision ||
+	return recorded >= pass->due_bytes ||
 		   age_ms(pass, pass->oldest) > pass->limits.retention_ms + pass->limits.retention_ms / 10;
 }
 
 /* The caller must have read "recorded" before the active snapshot was taken, or it could include records that the pass misses. */
-static void begin_pass(Pass *pass, const KeptHistory *kept, uint64 recorded)
+static void begin_pass(Pass *pass, const KeptHistory *kept, bool is_importing, uint64 recorded)
 {
 	uint64 cutoff = kept->create_revision == pass->create_revision ? pass->cutoff : 0;
 
 	*pass = (Pass){.limits = history_limits(kept),
 				   .create_revision = kept->create_revision,
+				   .is_importing = is_importing,
 				   .newest = shard_applied_revision(),
 				   .begun_bytes = recorded};
 	pass->cutoff = last_outdated(pass);
@@ -152,12 +156,13 @@ static void measure_record(Pass *pass, uint64 revision, int64 bytes)
 	pass->oldest = Min(pass->oldest, revision);
 }
 
-/* Fills in the deletes from operations[1] on, and raises the floor in *kept to cover them.  Returns the number of operations. */
-static uint32 read_records(Pass *pass, KeptHistory *kept, int64 budget, struct operation *operations)
+/* Fills in the deletes after the operations on the floor, and raises the floor in *kept to cover them.  Returns the number of operations. */
+static uint32 read_records(Pass *pass, KeptHistory *kept, const KeyRange *incoming, int64 budget,
+						   struct operation *operations)
 {
 	KeyRange records = history_records_range(&kept->keys);
 	bool is_complete = false;
-	uint32 n = 1;
+	uint32 n = FLOOR_OPERATIONS;
 	KvScan scan;
 
 	if (pass->last[0] != '\0')
@@ -174,6 +179,9 @@ static uint32 read_records(Pass *pass, KeptHistory *kept, int64 budget, struct o
 
 		memcpy(pass->last, scan.key, length);
 		pass->last[length] = '\0';
+		if (pass->is_importing && key_range_contains(incoming, HISTORY_PARTITION, strlen(HISTORY_PARTITION),
+													 scan.key, scan.key_length))
+			continue;
 		if (revision > pass->cutoff)
 		{
 			measure_record(pass, revision, (int64) scan.key_length + scan.value_length);
@@ -181,10 +189,9 @@ static uint32 read_records(Pass *pass, KeptHistory *kept, int64 budget, struct o
 		}
 		operations[n++] = history_operation(OPERATION_DELETE, pnstrdup(scan.key, scan.key_length), NULL);
 		budget -= cleanup_cost(scan.key_length, scan.value_length);
-		if (revision <= kept->floor)
-			continue;
-		kept->floor = revision;
-		kept->floor_date_us = DatumGetTimestampTz(scan.columns[KV_WRITTEN_AT - 1]) + UNIX_EPOCH_US;
+		kept->floor = Max(kept->floor, revision);
+		kept->floor_date_us =
+			Max(kept->floor_date_us, DatumGetTimestampTz(scan.columns[KV_WRITTEN_AT - 1]) + UNIX_EPOCH_US);
 	}
 	kv_scan_end(&scan);
 	if (is_complete)
@@ -194,8 +201,8 @@ static uint32 read_records(Pass *pass, KeptHistory *kept, int64 budget, struct o
 
 /* ---------------------------------------------------------------- turns */
 
-/* The next step of a move would replace the raised floor with the source's. */
-static bool is_importing(const KeptHistory *kept, const struct shard_move *move)
+/* Finds the records that a move is still copying.  If some were deleted meanwhile, a key could lose later records but not earlier ones. */
+static bool find_incoming(const KeptHistory *kept, const struct shard_move *move, KeyRange *records)
 {
 	KeyRange keys;
 
@@ -203,11 +210,14 @@ static bool is_importing(const KeptHistory *kept, const struct shard_move *move)
 													kept->keys.partition, kept->keys.partition_length) != 0)
 		return false;
 	keys = shard_key_range(&move->span);
-	return history_narrow(kept, &keys);
+	if (!history_narrow(kept, &keys))
+		return false;
+	*records = history_records_range(&keys);
+	return true;
 }
 
 /* Returns the history to work on, whose pass is that of trim.last_history, or NULL. */
-static KeptHistory *choose_history(uint64 recorded)
+static KeptHistory *choose_history(uint64 recorded, KeyRange *incoming)
 {
 	List *histories = history_kept(NULL, GetActiveSnapshot(), CurrentMemoryContext);
 	struct shard_move move = shard_move_decode(shard_row_read(SHARD_MOVE, GetActiveSnapshot()).value);
@@ -224,11 +234,11 @@ static KeptHistory *choose_history(uint64 recorded)
 	{
 		KeptHistory *kept = list_nth(histories, trim.last_history = (trim.last_history + 1) % n);
 		Pass *pass = &trim.passes[trim.last_history];
+		bool is_importing = find_incoming(kept, &move, incoming);
 
-		if (is_importing(kept, &move))
-			continue;
-		if (pass->is_running ? kept->create_revision != pass->create_revision : is_due(pass, kept, recorded))
-			begin_pass(pass, kept, recorded);
+		if (kept->create_revision != pass->create_revision || is_importing != pass->is_importing ||
+			(!pass->is_running && is_due(pass, recorded)))
+			begin_pass(pass, kept, is_importing, recorded);
 		if (pass->is_running)
 			return kept;
 	}
@@ -241,6 +251,8 @@ bool history_trim(int64 budget)
 	struct operation *operations;
 	char revision[PRECONDITION_NUMBER_BYTES];
 	KeptHistory *kept;
+	KeyRange incoming = {0};
+	uint64 applied;
 	Relation table;
 	Pass pass;
 	uint32 n;
@@ -248,7 +260,7 @@ bool history_trim(int64 budget)
 	if (!history_is_kept() || (clock_ms() < trim.idle_until_ms && recorded == trim.idle_bytes))
 		return false;
 	table = shard_begin_snapshot();
-	if (!expiry_marks_are_valid() || (kept = choose_history(recorded)) == NULL)
+	if (!expiry_marks_are_valid() || (kept = choose_history(recorded, &incoming)) == NULL)
 	{
 		shard_end_snapshot(table);
 		injection_point("no_history_due");
@@ -258,16 +270,19 @@ bool history_trim(int64 budget)
 	}
 	/* The pass advances only if the command succeeds.  Otherwise it could delete a key's later records without its earlier ones. */
 	pass = trim.passes[trim.last_history];
-	operations = palloc((1 + budget) * sizeof(*operations));
-	n = read_records(&pass, kept, budget, operations);
+	operations = palloc((FLOOR_OPERATIONS + budget) * sizeof(*operations));
+	n = read_records(&pass, kept, &incoming, budget, operations);
+	applied = shard_applied_revision();
 	shard_end_snapshot(table);
 	operations[0] = history_operation(OPERATION_PUT, history_floor_range(kept).start,
 									  psprintf(UINT64_FORMAT, kept->floor));
 	condition_set_number(&operations[0], PRECONDITION_REVISION, COMPARE_EQUAL, kept->floor_revision,
 						 revision);
-	if (n > 1 && !command_submit_here(
-					  &(Command){.operations = operations, .n_operations = n, .date_us = kept->floor_date_us})
-					  .succeeded)
+	kept->floor_revision = Max(applied, kept->floor_revision + 1);
+	kept->floor_date_us = Min(kept->floor_date_us, GetCurrentTimestamp() + UNIX_EPOCH_US);
+	operations[1] = history_import_of_floor(kept);
+	if (n > FLOOR_OPERATIONS &&
+		!command_submit_here(&(Command){.operations = operations, .n_operations = n}).succeeded)
 		return false;
 	trim.passes[trim.last_history] = pass;
 	return true;

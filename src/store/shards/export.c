@@ -288,7 +288,7 @@ static void send_history_rows(Export *export, KeyRange rows)
 	kv_scan_end(&scan);
 }
 
-/* K13: the floor comes first, because its import stops a trim that the destination had begun before the move. */
+/* K13: the floor comes first, because a destination that does not know the history yet has to refuse its records. */
 static void send_history(Export *export, uint64 after_revision)
 {
 	bool has_history = false;

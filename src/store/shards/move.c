@@ -322,14 +322,14 @@ static struct operation *decode_imports(struct shard_text entry, uint32 *n)
 typedef struct Histories
 {
 	uint64 policy_revision;
-	List *
-		without_floor; /* of the KeptHistories that have keys in the range, and whose floor the source has not sent */
+	List *kept; /* the KeptHistories that have keys in the range */
+	List *sent; /* the same for the floors that the source has sent */
 } Histories;
 
 static Histories read_histories(const struct shard_span *span)
 {
 	Relation table = shard_begin_snapshot();
-	Histories histories = {shard_row_read(POLICY_VERSION_KEY, GetActiveSnapshot()).revision, NIL};
+	Histories histories = {shard_row_read(POLICY_VERSION_KEY, GetActiveSnapshot()).revision, NIL, NIL};
 	ListCell *cell;
 
 	foreach (cell, history_kept(shard_text_copy(span->partition), GetActiveSnapshot(), CurrentMemoryContext))
@@ -337,64 +337,86 @@ static Histories read_histories(const struct shard_span *span)
 		KeyRange keys = shard_key_range(span);
 
 		if (history_narrow(lfirst(cell), &keys))
-			histories.without_floor = lappend(histories.without_floor, lfirst(cell));
+			histories.kept = lappend(histories.kept, lfirst(cell));
 	}
 	shard_end_snapshot(table);
 	return histories;
 }
 
-static void note_floor(Histories *histories, const struct operation *import)
+static const KeptHistory *find_history(List *histories, const KeptHistory *wanted)
 {
 	ListCell *cell;
 
-	foreach (cell, histories->without_floor)
-	{
-		KeyRange floor = history_floor_range(lfirst(cell));
-
-		if (history_is_floor(import) &&
-			compare_bytes(floor.start, floor.start_length, import->key, import->key_length) == 0)
-			histories->without_floor = foreach_delete_current(histories->without_floor, cell);
-	}
+	foreach (cell, histories)
+		if (strcmp(((KeptHistory *) lfirst(cell))->keys.start, wanted->keys.start) == 0)
+			return lfirst(cell);
+	return NULL;
 }
 
-static bool lacks_floor(const Histories *histories, const KeptHistory *kept)
+static bool has_keys_of(const Side *here, const KeptHistory *kept)
 {
-	ListCell *cell;
+	struct shard_span span = shard_span_of_range(&kept->keys);
 
-	foreach (cell, histories->without_floor)
-		if (strcmp(((KeptHistory *) lfirst(cell))->keys.start, kept->keys.start) == 0)
-			return true;
-	return false;
+	return shard_map_owns_any(&here->own, here->shard->name, &span);
+}
+
+/* Notes the source's floors.  It takes out those of histories with keys in this shard, which go on with their own until the takeover. */
+static uint32 note_floors(const Side *here, Histories *histories, struct operation *imports, uint32 n)
+{
+	uint32 n_left = 0;
+
+	for (uint32 i = 0; i < n; i++)
+	{
+		if (history_is_floor(&imports[i]))
+		{
+			KeptHistory *sent = palloc(sizeof(*sent));
+
+			*sent = history_of_floor(imports[i].key, imports[i].key_length, imports[i].value,
+									 imports[i].value_length);
+			histories->sent = lappend(histories->sent, sent);
+			if (find_history(histories->kept, sent) != NULL && has_keys_of(here, sent))
+				continue;
+		}
+		imports[n_left++] = imports[i];
+	}
+	return n_left;
 }
 
 /*
  * K13: gives the floors a new create revision, from which the retention counts, because this shard's marks say nothing about the source's
  * revisions.  The source has recorded nothing for a history that it does not know yet, so that one begins with the range as it was exported.
+ * K18: if a history has keys here already, no revision stands for an earlier time in both ranges, so its floor is dated now.
  */
 static bool renew_floors(Side *here, const Histories *histories, uint64 exported)
 {
-	List *all = read_histories(&here->move.span).without_floor;
+	List *all = read_histories(&here->move.span).kept;
 	struct operation *operations = palloc((list_length(all) + ADVANCE_OPERATIONS) * sizeof(*operations));
-	uint64 applied = client_applied_revision();
+	uint64 newest = client_applied_revision();
 	ListCell *cell;
 	uint32 n = 0;
 
+	newest = Max(newest, exported);
 	foreach (cell, all)
 	{
-		const KeptHistory *kept = lfirst(cell);
-		bool begins = lacks_floor(histories, kept);
-		uint8 *operand = palloc(SHARD_IMPORT_BYTES);
+		KeptHistory *kept = lfirst(cell);
+		const KeptHistory *sent = find_history(histories->sent, kept);
+		uint64 floor = sent != NULL ? sent->floor : exported;
+		bool merges = has_keys_of(here, kept);
 
-		put_u64(operand, Max(applied, exported));
-		put_u64(operand + 8, applied);
-		put_u64(operand + 16,
-				(uint64) (begins ? GetCurrentTimestamp() + UNIX_EPOCH_US : kept->floor_date_us));
-		operations[n] = history_operation(OPERATION_IMPORT, history_floor_range(kept).start,
-										  psprintf(UINT64_FORMAT, begins ? exported : kept->floor));
-		operations[n].operand = (const char *) operand;
-		operations[n++].operand_length = SHARD_IMPORT_BYTES;
+		kept->floor = merges ? Max(kept->floor, floor) : floor;
+		kept->floor_revision = Max(newest, kept->floor_revision + 1);
+		kept->create_revision = newest;
+		if (merges || sent == NULL)
+			kept->floor_date_us = GetCurrentTimestamp() + UNIX_EPOCH_US;
+		operations[n++] = history_import_of_floor(kept);
 	}
-	return n == 0 || advance(here, &here->move, operations, n).verdict == SHARD_DONE;
+	if (n > 0 && advance(here, &here->move, operations, n).verdict != SHARD_DONE)
+		return false;
+	/* Apply ignores the import of a floor that a trim has raised meanwhile. */
+	foreach (cell, read_histories(&here->move.span).kept)
+		if (((KeptHistory *) lfirst(cell))->create_revision != newest)
+			return false;
+	return true;
 }
 
 /*
@@ -410,8 +432,7 @@ static bool import(Side *here, ShardExport *export, Histories *histories, bool t
 	foreach (cell, export->commands)
 	{
 		operations = decode_imports(*(struct shard_text *) lfirst(cell), &n);
-		for (uint32 i = 0; i < n; i++)
-			note_floor(histories, &operations[i]);
+		n = note_floors(here, histories, operations, n);
 		if (advance(here, &here->move, operations, n).verdict != SHARD_DONE)
 			return false;
 	}

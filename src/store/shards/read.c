@@ -423,8 +423,7 @@ static enum shard_verdict read_keys(ShardState *state, Reading *reading, const S
 						 &reading->read.span, retry->deadline);
 	for (uint32 i = 0; i < split->n_parts; i++)
 		check_part(&split->parts[i]);
-	result =
-		shard_commit_across(state, &(Command){gets, n, NULL, 0, gets, n, 0}, split, retry->deadline, true);
+	result = shard_commit_across(state, &(Command){gets, n, NULL, 0, gets, n}, split, retry->deadline, true);
 	if (result.verdict == SHARD_DONE)
 		receive_details(reading, &result);
 	return (enum shard_verdict) result.verdict;

@@ -128,7 +128,7 @@ struct operation *shard_decode_command(struct shard_text text, uint32 n_more, Co
 				(errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid command from another shard: %s", why)));
 	operations = palloc((reader.n_operations + n_more) * sizeof(*operations));
 	*command =
-		(Command){operations, reader.n_operations, reader.request_id, reader.request_id_length, NULL, 0, 0};
+		(Command){operations, reader.n_operations, reader.request_id, reader.request_id_length, NULL, 0};
 	for (uint32 i = 0; i < command->n_operations; i++)
 		(void) command_next(&reader, &operations[i]);
 	return operations;

@@ -24,6 +24,9 @@ typedef struct PolicyBoard
 	pg_atomic_uint32 use;
 	/* The size of the records of history that apply has committed since the server started. */
 	pg_atomic_uint64 history_bytes;
+	/* Written by apply when it begins: this revision had been applied at this TimestampTz (K18). */
+	pg_atomic_uint64 start_revision;
+	pg_atomic_uint64 start_date;
 	/* Written by apply and, in physical mode, by the consensus worker.  It is only ever raised (X7). */
 	pg_atomic_uint32 cluster_version;
 	/* Written by the consensus worker: no entry that apply has yet to apply, through this slot, changes the policy (V6). */

@@ -171,6 +171,8 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u32(&shared->fsync_was_off, 0);
 	pg_atomic_init_u32(&shared->policy.use, POLICY_UNKNOWN);
 	pg_atomic_init_u64(&shared->policy.history_bytes, 0);
+	pg_atomic_init_u64(&shared->policy.start_revision, 0);
+	pg_atomic_init_u64(&shared->policy.start_date, 0);
 	pg_atomic_init_u32(&shared->policy.cluster_version, VERSION_OLDEST);
 	pg_atomic_init_u64(&shared->policy.unchanged_through, 0);
 	pg_atomic_init_u64(&shared->state.changes, 0);

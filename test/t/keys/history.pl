@@ -99,6 +99,32 @@ subtest 'wrong clocks' => sub {
 	$alone->stop(1);
 };
 
+subtest 'a clock that was ahead, after its correction' => sub {
+	my $alone = PaxosKV::Cluster->new(nodes => 1, faults => [1]);
+	my $latest = "SELECT max(written_at) <= now() FROM paxoskv.kv WHERE partition = 'paxoskv:history' AND key LIKE 'floor/%'";
+	$alone->query(1, "SELECT paxos_keep_history('', '1 day', p), paxos_put('k', 'old', p) FROM unnest('{last,floor,later}'::text[]) AS p");
+	my $before = $alone->query(1, 'SELECT now()');
+	$alone->fault(1, 'clock ' . 365 * 86400);
+	$alone->query(1, "SELECT paxos_put('k', v, p) FROM unnest('{last,floor,later}'::text[]) AS p, (VALUES (repeat('x', 20000)), ('ahead')) AS v (v)");
+	$alone->query(1, "SELECT paxos_keep_history('', '1 day', 'floor', max_bytes => 10000)");
+	$alone->wait_for('the trim', sub { $alone->query(1, sprintf $bytes, 'floor') == 0 });
+	$alone->fault(1);
+	$alone->stop(1);
+	$alone->start(1);
+	$alone->wait_for_leader;
+	$alone->query(1, "SELECT paxos_put('k', 'new', 'floor')");
+	my $after = $alone->query(1, 'SELECT now()');
+	my $as_of = sub { $alone->try(1, "SELECT value FROM paxos_as_of_time('$_[0]', prefix => '', partition => '$_[1]')")->{out} };
+	is($as_of->($before, 'last') . ' ' . $as_of->($after, 'last'), 'old ahead', 'a last write from the future is dated no later than the correction');
+	is($as_of->($after, 'floor'), 'new', 'a floor from the future hides no later write');
+
+	# A restore to a time stops at the first command whose header is later.
+	$alone->query(1, "SELECT paxos_keep_history('', '1 day', 'later', max_bytes => 10000)");
+	$alone->wait_for('the trim', sub { $alone->query(1, sprintf $bytes, 'later') == 0 });
+	is($alone->query(1, "$latest AND key LIKE '%later/'"), 't', 'the trim of a record from the future is not dated in the future');
+	$alone->stop(1);
+};
+
 subtest 'copies' => sub {
 	$cluster->resume($late);
 	$cluster->wait_until_equal;
@@ -135,6 +161,21 @@ subtest 'moves between shards' => sub {
 		$store->wait_until_settled;
 		is($store->query($from, 'SELECT FROM paxos_sync(); ' . sprintf $bytes, 'kept'), 0, '... and the source has none of it');
 	}
+
+	# Shard b has much higher revisions than shard a, so the two halves of this history cannot be ordered by them.
+	my $dated = "SELECT string_agg(key || value || ' ' || changed_at, ', ') FROM paxos_history(%s, partition => 'halves')";
+	my $at = "SELECT string_agg(value, '') FROM paxos_as_of_time('%s', %s, partition => 'halves')";
+	$store->query('a', "SELECT paxos_keep_history('', '1 day', 'halves'); SELECT paxos_split('m', 'halves'); SELECT paxos_move_range('b', 'halves', 'm')");
+	$store->query('b', "SELECT count(paxos_put('k', i, 'busy')) FROM generate_series(1, 500) AS i");
+	my @times = map { $store->query('a', "SELECT paxos_put('a', $_, 'halves'), paxos_put('z', $_, 'halves')"); $store->query('a', 'SELECT now()') } 1 .. 3;
+	my $true_dates = join ', ', map { $store->query('a', sprintf $dated, "'$_'") } qw(a z);
+	$store->query('a', "SELECT paxos_move_range('a', 'halves', 'm')");
+	push @times, $store->query('a', 'SELECT now()');
+	is($store->query('a', sprintf $dated, "prefix => ''"), $true_dates, 'two ranges that meet in a shard keep their dates');
+	is($store->try('a', sprintf $at, $times[1], "prefix => ''")->{state}, '72000', '... but cannot be read together as of an earlier time');
+	is(join('', map { $store->query('a', sprintf $at, $times[1], "'$_'") } qw(a z)), '22', '... as single keys can');
+	$store->query('a', "SELECT paxos_put('a', 4, 'halves')");
+	is($store->query('a', sprintf $at, $times[3], "prefix => ''"), '33', '... and both as of a later time');
 
 	# Shard b has had the revision of this record for longer than the retention.
 	my $records = "SELECT count(*) FROM paxos_history(prefix => '', partition => 'young') WHERE role IS NOT NULL";

@@ -94,6 +94,21 @@ subtest 'a history that begins between the last export and the takeover' => sub 
 	is(on('b', "SELECT FROM paxos_delete('k', 'recent'); SELECT value FROM paxos_as_of($written, 'k', partition => 'recent')"), 'old', '... and has the later changes');
 };
 
+subtest 'a history of the destination while a move is stalled' => sub {
+	my $size = "SELECT sum(octet_length(value)) < 110000 FROM paxoskv.kv WHERE partition = 'paxoskv:history' AND key LIKE '_/stalled/%'";
+	on('a', "SELECT paxos_keep_history('', '1 day', 'stalled', max_bytes => 100000); SELECT paxos_split('m', 'stalled')");
+	on('a', "SELECT paxos_move_range('b', 'stalled', 'm'); SELECT paxos_put('a', v, 'stalled') FROM generate_series(1, 2) AS v");
+	suspend_worker('imported');
+	my $mover = $home->patient_client(1);
+	$mover->send("SELECT paxos_move_range('b', 'stalled', 'a')");
+	$store->wait_until_suspended('b');
+	is($store->try('b', "SELECT count(paxos_put('z', repeat('x', 10000), 'stalled')) FROM generate_series(1, 100)")->{state}, '00000', 'its keys can be written');
+	$far->comes_to_show(1, $size, 't', '... and it is trimmed');
+	suspend_worker('');
+	is($mover->await($home->patience)->{state}, '00000', 'the move ends');
+	is(on('b', "SELECT value FROM paxos_as_of_time(now(), 'a', partition => 'stalled')"), 2, 'and the history covers both ranges');
+};
+
 subtest 'the takeover of a deposed leader, after the range has come and gone' => sub {
 	on('a', "SELECT paxos_put('k', 'old', 'returning')");
 	my ($mover, $deposed, $pid) = move_until('released', 'returning');
