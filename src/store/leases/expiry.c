@@ -355,6 +355,9 @@ static uint64 take_key(Search *search, uint64 since)
 
 		if (*share <= 0 && *counter < FEW_KEYS)
 		{
+			/* If even these are too many, writes have to wait as well, and the common queue announces that. */
+			if (expiry.common == NULL)
+				(void) add_queue(partition, key);
 			if (search->few_share <= 0)
 				return search->now_ms;
 			share = &search->few_share;
@@ -471,12 +474,13 @@ static void announce_queues(Search *search)
 		Queue *queue = expiry.queues[i];
 		uint64 behind = queue->is_common ? EXPIRY_ALL_ARE_BEHIND : EXPIRY_IS_BEHIND;
 		uint64 caught_up = queue->is_common ? EXPIRY_ALL_HAVE_CAUGHT_UP : EXPIRY_HAS_CAUGHT_UP;
+		bool is_behind = queue->n_buckets > 0 || (queue->is_common && search->few_share <= 0);
 
-		queue->is_announced |= queue->n_buckets > 0 && search->now_ms >= queue->since_ms + BEHIND_MS;
+		queue->is_announced |= is_behind && search->now_ms >= queue->since_ms + BEHIND_MS;
 		if (queue->is_announced)
 			(void) add_expiry(search, pstrdup(queue->partition), pstrdup(queue->key),
-							  queue->n_buckets > 0 ? behind : caught_up);
-		if (queue->n_buckets == 0)
+							  is_behind ? behind : caught_up);
+		if (!is_behind)
 			drop_queue(i);
 	}
 }

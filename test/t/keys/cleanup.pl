@@ -86,11 +86,11 @@ $cluster->stop($_) for $cluster->ids;
 # Each command takes over a second here, and can delete only a few hundred of these long keys.
 sub check_expired_backlog
 {
-	my ($partition, $refused, $shown) = @_;
+	my ($partition, $refused, $shown, $n_batches) = @_;
 	my $slow = PaxosKV::Cluster->new(nodes => 1, faults => [1], conf => "paxoskv.commit_timeout = '30s'\npaxoskv.election_timeout = 10000\n");
 	my $left = "SELECT count(*) FROM paxoskv.kv WHERE partition LIKE 'cache%'";
 	$slow->query(1, "SELECT paxos_txn('[]', (SELECT jsonb_agg(jsonb_build_object('op', 'put', 'partition', $partition, 'key', rpad(b || '/' || i, 1000), "
-		  . "'value', 1, 'ttl', 4)) FROM generate_series(1, 3000) AS i), '[]') FROM generate_series(1, 10) AS b");
+		  . "'value', 1, 'ttl', 4)) FROM generate_series(1, 3000) AS i), '[]') FROM generate_series(1, $n_batches) AS b");
 	$slow->fault(1, 'sync 1100 pgsql_tmp_log/segment');
 	$slow->wait_for('health to show the backlog', sub { $slow->try(1, $checks)->{out} =~ /^expiry: .* $shown has been behind/ });
 	my $refusal = $slow->try(1, "SET paxoskv.commit_timeout = '1s'; SELECT paxos_txn('[]', (SELECT jsonb_agg(jsonb_build_object('op', 'put', "
@@ -106,7 +106,7 @@ sub check_expired_backlog
 	return $slow->stop(1);
 }
 
-subtest 'a backlog of expired keys' => \&check_expired_backlog, "'cache'", 'cache', 'partition "cache"';
-subtest 'a backlog in more partitions than there are queues' => \&check_expired_backlog, "'cache' || (i - 1) / 10", 'cache-new', 'many partitions';
+subtest 'a backlog of expired keys' => \&check_expired_backlog, "'cache'", 'cache', 'partition "cache"', 10;
+subtest 'a backlog in more partitions than there are queues' => \&check_expired_backlog, "'cache' || (i - 1) / 10", 'cache-new', 'many partitions', 20;
 
 done_testing();
