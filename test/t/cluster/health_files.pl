@@ -67,7 +67,7 @@ $cluster->start(3);
 comes_to_be_healthy($cluster, 2, '... so a rolling restart that adds one is healthy');
 utime 0, time - 7200, $cluster->node(3)->data_dir . '/postmaster.opts';
 $cluster->node(3)->reload;
-comes_to_report($cluster, 2, '\Adegraded 1 configuration .* restart.*\ndegraded 2 configuration .* node 3\. .*pending_restart.*\z', '... unless it has stalled for hours');
+comes_to_report($cluster, 2, '\Adegraded 1 configuration .* restart.*\ndegraded 2 configuration .* node 3\. .*paxosctl restart.*\z', '... unless it has stalled for hours');
 for my $id (1, 2)
 {
 	$cluster->stop($id);

@@ -68,7 +68,7 @@ sub was_unknown
 }
 
 check_all_answered(begin('first', @ids), 'all are up');
-like($cluster->query(1, "SELECT request_id FROM paxos_log(max_rows => NULL) WHERE key = 'first $_'"), qr/^\w+\.\w+:\w+$/,
+like($cluster->query(1, "SELECT request_id FROM paxos_log(max_rows => NULL) WHERE key = 'first $_'"), qr/^\w+\.\w+[:!]\w+$/,
 	"$_ has its ID from paxos_request_id()") for @programs;
 {
 	local $ENV{PGOPTIONS} = '-c client_min_messages=log -c log_statement=all';
