@@ -45,62 +45,54 @@ struct watcher
 {
 	char *const *program;
 	struct table *table;
-	char seen[32];   /* empty if the next answer has to be a listing */
-	PGresult **held; /* the events of a listing so far */
-	size_t n_held;
+	char seen[32];     /* empty if the next answer has to be a listing */
+	struct texts held; /* the kind, key and value of each event that the program has not got yet */
 };
 
-/* One event's line, or one run of the program. */
-static void tell(const PGresult *event, char *const *program)
+static void run_program(char *const *program, char *kind, char *key, char *value)
 {
-	char *kind = PQgetvalue(event, 0, WATCH_KIND);
-	char *key = PQgetvalue(event, 0, WATCH_KEY);
-	char *value = PQgetvalue(event, 0, WATCH_VALUE);
 	const struct variable variables[] = {{"PAXOS_EVENT", kind}, {"PAXOS_KEY", key}, {NULL, NULL}};
-	pid_t child;
+	pid_t child = child_start(program, variables, value);
 	int status = 0;
 
-	if (program == NULL)
-	{
-		print_event(kind, key, value);
-		return;
-	}
-	child = child_start(program, variables, value);
 	if (child > 0 && child_wait(child, &status) && status != 0)
 		remark("\"%s\" exited with status %d", program[0], status);
 }
 
-static void drop_held(struct watcher *watcher)
+/* A listing is read to its end first.  At the pace of a slow program, it might never get there before statement_timeout. */
+static void pass_to_program(struct watcher *watcher, const char *kind, const char *key, const char *value)
 {
-	while (watcher->n_held > 0)
-		PQclear(watcher->held[--watcher->n_held]);
+	struct texts *held = &watcher->held;
+
+	if (strcmp(kind, "clear") == 0)
+		texts_free(held);
+	texts_add(held, copy_text(kind));
+	texts_add(held, copy_text(key));
+	texts_add(held, copy_text(value));
+	if (watcher->seen[0] == '\0')
+		return;
+	for (int i = 0; i < held->count; i += 3)
+		run_program(watcher->program, held->item[i], held->item[i + 1], held->item[i + 2]);
+	texts_free(held);
 }
 
-/* A listing is read to its end first.  At the pace of a slow program, it might never get there before statement_timeout. */
 static void take_event(void *context, const PGresult *event)
 {
 	struct watcher *watcher = context;
 	const char *kind = PQgetvalue(event, 0, WATCH_KIND);
+	const char *key = PQgetvalue(event, 0, WATCH_KEY);
+	const char *value = PQgetvalue(event, 0, WATCH_VALUE);
 
-	if (strcmp(kind, "clear") == 0)
-		drop_held(watcher);
 	snprintf(watcher->seen, sizeof watcher->seen, "%s", PQgetvalue(event, 0, WATCH_SEEN));
 	if (strcmp(kind, "idle") == 0)
 		return;
-	watcher->held = resize(watcher->held, (watcher->n_held + 1) * sizeof(*watcher->held));
-	watcher->held[watcher->n_held++] =
-		require_memory(PQcopyResult(event, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES));
-	if (watcher->seen[0] == '\0')
-		return;
-	for (size_t i = 0; i < watcher->n_held; i++)
-	{
-		if (watcher->table != NULL)
-			table_add_whole(watcher->table, watcher->held[i]);
-		else
-			tell(watcher->held[i], watcher->program);
-	}
-	drop_held(watcher);
-	if (!output_flush())
+	if (watcher->program != NULL)
+		pass_to_program(watcher, kind, key, value);
+	else if (watcher->table != NULL)
+		table_add_whole(watcher->table, event);
+	else
+		print_event(kind, key, value);
+	if (watcher->seen[0] != '\0' && !output_flush())
 		exit(EXIT_NOT_DONE);
 }
 
@@ -143,8 +135,7 @@ enum exit_status run_watch(struct session *session, const struct arguments *argu
 	watcher.table = table_of_events(session, arguments);
 	while (status == EXIT_DONE)
 		PQclear(request(session, arguments, &watch, &status));
-	drop_held(&watcher);
-	free(watcher.held);
+	texts_free(&watcher.held);
 	if (watcher.table != NULL)
 		table_end(watcher.table, NULL);
 	return status;

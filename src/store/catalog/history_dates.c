@@ -165,7 +165,10 @@ static int64 find_trusted(HistoryDates *dates)
 	return longest > 0 ? ends[longest - 1] : -1;
 }
 
-/* Whatever is missing precedes the floor's date, and also each change that was made in this shard after the floor's revision. */
+/*
+ * Whatever is missing precedes the floor's date.  If that is in the future, a later change is the better bound.  Otherwise an earlier date of
+ * such a change may come from a slow clock, and is not trusted.
+ */
 static TimestampTz find_earliest(HistoryDates *dates)
 {
 	uint64 floor = Max(dates->kept->floor, dates->kept->create_revision);
@@ -177,7 +180,7 @@ static TimestampTz find_earliest(HistoryDates *dates)
 		if (dates->items[i].revision <= dates->last_unrecorded)
 			earliest = Max(earliest, dates->items[i].date);
 		else if (dates->items[i].revision > floor)
-			return Min(earliest, dates->items[i].date);
+			return dates->floor_date > dates->now ? Min(earliest, dates->items[i].date) : earliest;
 	return earliest;
 }
 

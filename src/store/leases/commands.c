@@ -366,6 +366,7 @@ static void begin_keys(LeaseWalk *walk, const char *lease)
 	lease_walk_begin(walk, from, below, ForwardScanDirection);
 }
 
+/* The lease may have been closed since it was looked up, and the row that says so is nobody's key. */
 static bool may_write_attached_keys(const Lease *lease)
 {
 	TextArgument partition;
@@ -377,8 +378,9 @@ static bool may_write_attached_keys(const Lease *lease)
 	PushActiveSnapshot(GetLatestSnapshot());
 	begin_keys(&walk, lease->name);
 	while (may_write && lease_walk_next(&walk, &row))
-		may_write =
-			!read_attachment(&row, &partition, &key) || privileges_allow_key(PRIVILEGE_WRITE, partition, key);
+		may_write = !read_attachment(&row, &partition, &key) ||
+					is_leases_partition(partition.data, partition.length) ||
+					privileges_allow_key(PRIVILEGE_WRITE, partition, key);
 	lease_walk_end(&walk);
 	PopActiveSnapshot();
 	return may_write;

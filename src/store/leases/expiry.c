@@ -41,7 +41,6 @@
 #define RETRY_MS 1000
 /* The time of a bucket whose due keys are all in queues. */
 #define QUEUED_MS (EXPIRY_NEVER - 1)
-#define SHARE_MIN 100
 /* Due keys that find no share and no queue of their own are counted by a hash of their partition.  So many of them pass the common queue. */
 #define FEW_KEYS 10
 #define COUNTERS 65536
@@ -353,7 +352,9 @@ static uint64 take_key(Search *search, uint64 since)
 													 (int) VARSIZE_ANY_EXHDR(partition)) %
 										  COUNTERS];
 
-		if (*share <= 0 && *counter < FEW_KEYS)
+		/* Keys count even if nothing is left for them.  Otherwise large partitions would pass as small ones in every turn. */
+		*counter += *counter < PG_UINT8_MAX;
+		if (*share <= 0 && *counter <= FEW_KEYS)
 		{
 			/* If even these are too many, writes have to wait as well, and the common queue announces that. */
 			if (expiry.common == NULL)
@@ -364,7 +365,6 @@ static uint64 take_key(Search *search, uint64 since)
 		}
 		else if (*share <= 0 && (queue = expiry.common) != NULL)
 			share = &queue->share;
-		*counter += *counter < PG_UINT8_MAX;
 	}
 	if (*share > 0)
 	{
@@ -429,7 +429,7 @@ static void read_queues(Search *search, int64 budget)
 	int n = expiry.n_queues;
 
 	for (int i = 0; i < n; i++)
-		expiry.queues[i]->share = expiry.common != NULL ? SHARE_MIN : Max(budget / n, SHARE_MIN);
+		expiry.queues[i]->share = Max(budget / n, 1);
 	if (expiry.common != NULL)
 		expiry.common->share = budget / 2;
 	for (int i = 0; i < n; i++)
@@ -452,8 +452,7 @@ static bool read_due_buckets(Search *search)
 	bool has_keys = false;
 	int n_left = EXPIRY_BUCKETS;
 
-	for (search->n_pages = 0; n_left > 0 && search->n_pages < PAGES_PER_TURN && search->few_share > 0;
-		 n_left--)
+	for (search->n_pages = 0; n_left > 0 && search->n_pages < PAGES_PER_TURN; n_left--)
 	{
 		if (expiry_board_due(expiry.next_bucket) <= search->now_ms)
 			read_bucket(search, expiry.next_bucket);
@@ -504,8 +503,7 @@ static void begin_search(Search *search)
 	}
 	InitDirtySnapshot(search->dirty);
 	search->row = table_slot_create(search->table, NULL);
-	search->operations =
-		palloc((3 * search->share + BACKLOGS_MAX * (SHARE_MIN + 1)) * sizeof(struct operation));
+	search->operations = palloc((3 * search->share + 2 * BACKLOGS_MAX) * sizeof(struct operation));
 	if (!(search->is_shard = state != NULL))
 		return;
 	search->shard = shard_holdings_of(state);

@@ -279,7 +279,6 @@ bool history_trim(int64 budget)
 	condition_set_number(&operations[0], PRECONDITION_REVISION, COMPARE_EQUAL, kept->floor_revision,
 						 revision);
 	kept->floor_revision = Max(applied, kept->floor_revision + 1);
-	kept->floor_date_us = Min(kept->floor_date_us, GetCurrentTimestamp() + UNIX_EPOCH_US);
 	operations[1] = history_import_of_floor(kept);
 	if (n > FLOOR_OPERATIONS &&
 		!command_submit_here(&(Command){.operations = operations, .n_operations = n}).succeeded)

@@ -89,7 +89,7 @@ char *request_id_make(bool expires)
 					   id->len + REVISION_BYTES_MAX + RANDOM_PART_BYTES <= COMMAND_REQUEST_ID_MAX;
 		 i++)
 		appendStringInfo(id, ".%llx", (unsigned long long) known.revisions[i]);
-	appendStringInfo(id, "%c%016llx%016llx", expires ? '!' : ':', random[0], random[1]);
+	appendStringInfo(id, "%c%016llx%016llx", expires && directory == NULL ? '!' : ':', random[0], random[1]);
 	return id->data;
 }
 
@@ -131,20 +131,21 @@ static bool is_expiring(TextArgument id)
 	return strspn(text, "0123456789abcdef.!") == id.length;
 }
 
+static bool may_be_forgotten(TextArgument id)
+{
+	uint64 newest_dropped = client_newest_dropped_request();
+	const char *rest = pnstrdup(id.data, id.length);
+
+	if (newest_dropped != 0)
+		return !request_id_is_made_after(id, NULL, 0, newest_dropped);
+	/* A restore can lose IDs too.  Revision 0 is from before this cluster had its ID. */
+	return read_field(&rest) != origin_of(NULL) && read_field(&rest) != 0;
+}
+
 /* This follows the lookup, so an ID that is dropped in between is refused too.  From the lookup on, O3 covers the command. */
 void request_id_check_age(TextArgument id)
 {
-	const struct shard_directory *directory;
-	uint64 newest_dropped;
-	uint32 member = 0;
-
-	if (!is_expiring(id) || (newest_dropped = client_newest_dropped_request()) == 0)
-		return;
-	directory = shard_state() != NULL ? shard_state()->directory : NULL;
-	while (directory != NULL && member < directory->n_members &&
-		   strcmp(directory->members[member].cluster_id, shard_live_cluster_id()) != 0)
-		member++;
-	if (!request_id_is_made_after(id, directory, member, newest_dropped))
+	if (is_expiring(id) && shard_state() == NULL && may_be_forgotten(id))
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN), errmsg("the request ID has expired"),

@@ -43,6 +43,7 @@ ok(index($text, 'an id') < 0, '... nor request ids');
 
 my $refused = $old->node($id)->connstr('postgres');
 my $seen = $old->query($id, "SELECT max(paxos_put('later', 'x')) FROM generate_series(1, 20)");
+my $old_id = $old->query($id, 'SELECT paxos_request_id(expires => true)');
 my $old_token = $old->query($id, "SELECT paxos_lock('report')");
 my ($out, $err) = run_command([ 'pg_restore', '--data-only', '-d', $refused, $archive ]);
 like($err, qr/cannot change rows of table "paxoskv\.kv"/, 'restored into a node that has formed: refused');
@@ -97,6 +98,7 @@ is($new->query(1, "SELECT paxos_cas_revision('changed', (SELECT revision FROM pa
 	'... an old revision is what a condition can name');
 cmp_ok($new->query(1, 'SELECT first_slot FROM paxos_status()'), '>', $old_token, 'the log begins behind them');
 is($new->query(1, "SELECT outcome FROM paxos_outcome('an id')"), 'unknown', 'request ids were left behind');
+is($new->try(1, "SELECT paxos_put('retried', 'x', request_id => '$old_id')")->{state}, '40003', '... so one that expires is refused');
 isnt($new->status(1, 'cluster_id'), $old->status($id, 'cluster_id'), 'it is another cluster');
 is($new->agreeing(2), 3, 'all rows were recounted, and agree');
 

@@ -99,13 +99,12 @@ subtest 'wrong clocks' => sub {
 	$alone->stop(1);
 };
 
-subtest 'a clock that was ahead, after its correction' => sub {
+subtest 'a wrong clock, after its correction' => sub {
 	my $alone = PaxosKV::Cluster->new(nodes => 1, faults => [1]);
-	my $latest = "SELECT max(written_at) <= now() FROM paxoskv.kv WHERE partition = 'paxoskv:history' AND key LIKE 'floor/%'";
-	$alone->query(1, "SELECT paxos_keep_history('', '1 day', p), paxos_put('k', 'old', p) FROM unnest('{last,floor,later}'::text[]) AS p");
+	$alone->query(1, "SELECT paxos_keep_history('', '1 day', p), paxos_put('k', 'old', p) FROM unnest('{last,floor}'::text[]) AS p");
 	my $before = $alone->query(1, 'SELECT now()');
 	$alone->fault(1, 'clock ' . 365 * 86400);
-	$alone->query(1, "SELECT paxos_put('k', v, p) FROM unnest('{last,floor,later}'::text[]) AS p, (VALUES (repeat('x', 20000)), ('ahead')) AS v (v)");
+	$alone->query(1, "SELECT paxos_put('k', v, p) FROM unnest('{last,floor}'::text[]) AS p, (VALUES (repeat('x', 20000)), ('ahead')) AS v (v)");
 	$alone->query(1, "SELECT paxos_keep_history('', '1 day', 'floor', max_bytes => 10000)");
 	$alone->wait_for('the trim', sub { $alone->query(1, sprintf $bytes, 'floor') == 0 });
 	$alone->fault(1);
@@ -118,10 +117,18 @@ subtest 'a clock that was ahead, after its correction' => sub {
 	is($as_of->($before, 'last') . ' ' . $as_of->($after, 'last'), 'old ahead', 'a last write from the future is dated no later than the correction');
 	is($as_of->($after, 'floor'), 'new', 'a floor from the future hides no later write');
 
-	# A restore to a time stops at the first command whose header is later.
-	$alone->query(1, "SELECT paxos_keep_history('', '1 day', 'later', max_bytes => 10000)");
-	$alone->wait_for('the trim', sub { $alone->query(1, sprintf $bytes, 'later') == 0 });
-	is($alone->query(1, "$latest AND key LIKE '%later/'"), 't', 'the trim of a record from the future is not dated in the future');
+	$alone->query(1, "SELECT paxos_keep_history('', '1 day', 'slow', max_bytes => 30000), paxos_put('k', 'first', 'slow')");
+	my $moment = $alone->query(1, 'SELECT now()');
+	$alone->query(1, "SELECT paxos_put('k', 'second', 'slow'); SELECT paxos_put('filler', repeat('x', 10000), 'slow') FROM generate_series(1, 3)");
+	$alone->fault(1, 'clock -3600');
+	$alone->query(1, "SELECT paxos_put('filler', repeat('x', 10000), 'slow') FROM generate_series(1, 3)");
+	$alone->wait_for('the trim', sub { $alone->query(1, sprintf $bytes, 'slow') <= 30000 });
+	$alone->fault(1);
+	$alone->stop(1);
+	$alone->start(1);
+	$alone->wait_for_leader;
+	is($alone->try(1, "SELECT value FROM paxos_as_of_time('$moment', prefix => '', partition => 'slow')")->{state}, '72000',
+		'a trim under a slow clock does not make a lost time readable');
 	$alone->stop(1);
 };
 
