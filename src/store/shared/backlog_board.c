@@ -20,7 +20,7 @@
 #define SMALL_COST 8
 
 /* A backlog is forgotten if nothing is removed for so long, so that neither a wrong account nor a former leader can block writes for good. */
-static const uint64 patience_ms[N_BACKLOG_KINDS] = {[BACKLOG_EXPIRY] = 3000, [BACKLOG_HISTORY] = 8000};
+#define PATIENCE_MS 8000
 
 struct Backlog
 {
@@ -125,7 +125,7 @@ static void set_size(Backlog *backlog, int64 size, int64 allowance)
 	backlog->allowance = allowance;
 	backlog->credit = 0;
 	backlog->since_ms = now_ms;
-	backlog->until_ms = now_ms + patience_ms[backlog->kind];
+	backlog->until_ms = now_ms + PATIENCE_MS;
 	SpinLockRelease(&backlog->lock);
 }
 
@@ -205,7 +205,7 @@ void backlog_remove(Backlog *backlog, int64 amount)
 	SpinLockAcquire(&backlog->lock);
 	backlog->size -= Min(amount, backlog->size);
 	backlog->credit += amount;
-	backlog->until_ms = now_ms + patience_ms[backlog->kind];
+	backlog->until_ms = now_ms + PATIENCE_MS;
 	SpinLockRelease(&backlog->lock);
 }
 
