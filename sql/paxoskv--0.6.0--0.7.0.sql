@@ -167,3 +167,6 @@ BEGIN
 	END LOOP;
 END
 $$;
+
+-- ALTER EXTENSION UPDATE does not take this comment from the control file.
+COMMENT ON EXTENSION paxoskv IS 'automatic failover and a consistent key store, with Multi-Paxos';

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: paxoskv
-description: A highly available, strongly consistent PostgreSQL cluster for keys, locks and replicated tables
+description: A PostgreSQL cluster with automatic failover and a consistent key store
 type: application
 version: 0.7.0
 appVersion: 0.7.0
