@@ -57,7 +57,7 @@ def check_exporters(url: str, physical: bool) -> bool:
     good = exporters_agree(url)
     names = ask(url, "label/__name__/values", **{"match[]": '{__name__=~"paxoskv_.+", job="paxoskv"}'})
     metrics = {re.sub("_(bucket|sum|count)$", "", name) for name in names}
-    manual = (TOP / "docs/operating/monitoring.md").read_text()
+    manual = (TOP / "docs/reference/metrics.md").read_text()
     named = {name for name in re.findall(r"^\| `(paxoskv_\w+)", manual, re.MULTILINE) if bool(PHYSICAL.match(name)) == physical}
     good &= said(bool(named) and named <= metrics, "the manual's metrics exist", ", ".join(sorted(named - metrics)))
     known = metrics | {"paxoskv_certificate_end_timestamp_seconds"}
