@@ -72,6 +72,9 @@ static void on_event(ConsensusWorker *consensus, const struct paxos_event *event
 		case PAXOS_EVENT_SESSION:
 			consensus->session = event->number;
 			consensus->last_number = 0;
+			/* A client whose first write is done can ask paxos_status() for the session that names it. */
+			status_refresh(consensus, true);
+			status_publish(consensus, true);
 			break;
 		case PAXOS_EVENT_RESOLVED:
 			if (controller != NULL)
