@@ -51,6 +51,48 @@ log_in_quickly()
 	for server; do sql "$server" -c "ALTER ROLE postgres PASSWORD '$(quick_verifier)'"; done
 }
 
+# await WHAT COMMAND...
+await()
+{
+	local until=$((SECONDS + 600))
+	until "${@:2}" >/dev/null 2>&1; do
+		[ $SECONDS -lt $until ] || { tail -n 8 "$base"/*.log >&2; die "timed out waiting for $1"; }
+		sleep 0.25
+	done
+}
+
+# make_base DIRECTORY
+make_base()
+{
+	base=$1 work=$1 password=$(openssl rand -hex 16)
+	export PGPASSWORD=$password
+	as_server sh -ec 'mkdir -p "$1/s"; umask 077; cd "$1"; echo "$PGPASSWORD" >password; echo "*:*:*:postgres:$PGPASSWORD" >pgpass
+		openssl rand -hex 32 >secret' sh "$base" || die "could not write to $base"
+}
+
+# configure_node DATA ID PORT HOST PEERS PHYSICAL: in physical mode, node 1 is the seed
+configure_node()
+{
+	server_init "$1" "$base/password"
+	echo 'host all all samenet scram-sha-256' >>"$1/pg_hba.conf"
+	{
+		server_common_settings "$3" "$base/s"
+		printf '%s\n' "listen_addresses = '$4'" "max_connections = $max_connections" 'max_worker_processes = 22' \
+			"shared_preload_libraries = 'paxoskv'" "paxoskv.physical = $6" "paxoskv.node_id = $2" "paxoskv.peers = '$5'" \
+			"paxoskv.secret_file = '$base/secret'"
+	} | server_settings "$1"
+	[ "$2" = 1 ] || [ "$6" = off ] || as_server touch "$1/paxoskv_replace.signal"
+}
+
+create_role() { sql "$1" -c "CREATE ROLE app LOGIN PASSWORD '$(quick_verifier)'" -c 'GRANT ALL ON SCHEMA public TO app' || exit 1; }
+
+# is_replayed SERVER: it is a primary, and two standbys have replayed all but the last moment of its WAL
+is_replayed()
+{
+	[ "$(sql "$1" -c "SELECT count(*) FROM pg_stat_replication
+		WHERE state = 'streaming' AND replay_lsn > pg_current_wal_flush_lsn() - 100000" 2>/dev/null)" = 2 ]
+}
+
 # start_plain_server NAME PORT [SETTING]
 start_plain_server()
 {
@@ -100,7 +142,8 @@ start_haproxy()
 {
 	printf '%s\n' 'listen primary' 'mode tcp' 'maxconn 1000' 'timeout connect 4s' 'timeout client 30m' 'timeout server 30m' \
 		"bind 127.0.0.1:${port[haproxy]}" "server primary 127.0.0.1:${port[synchronous]}" >"$work/haproxy.cfg"
-	PATH=$PATH:/usr/sbin:$build/unpacked/usr/sbin haproxy -db -n 1000 -f "$work/haproxy.cfg" >"$work/haproxy.log" 2>&1 &
+	mkdir -p "$work/haproxy"
+	PATH=$PATH:/usr/sbin:$build/unpacked/usr/sbin env --chdir="$work/haproxy" haproxy -db -n 1000 -f "$work/haproxy.cfg" >"$work/haproxy.log" 2>&1 &
 	haproxy_pid=$!
 	until "$pg_system/pg_isready" -q -h 127.0.0.1 -p "${port[haproxy]}"; do
 		kill -0 $haproxy_pid 2>/dev/null || die "HAProxy does not start: $(<"$work/haproxy.log")"
@@ -111,7 +154,8 @@ start_haproxy()
 # Its client is built from bench/etcd, which takes Go.  Sets etcd_absent to the reason where one of the two is missing.
 build_etcd_client()
 {
-	if ! command -v etcd >/dev/null; then
+	if ! command -v "${ETCD:-etcd}" >/dev/null; then
+		[ -z "${ETCD:-}" ] || die "ETCD names no program: $ETCD"
 		etcd_absent='there is no etcd on PATH'
 	elif ! command -v go >/dev/null; then
 		etcd_absent='its client needs Go to be built'
@@ -125,13 +169,15 @@ start_etcd()
 {
 	local id peers=''
 	build_etcd_client || return
+	# The servers' user may not be able to reach the original.
+	install -m 755 "$(command -v "${ETCD:-etcd}")" "$base/etcd" && "$base/etcd" --version | sed -n 1p
 	for id in 1 2 3; do
 		etcd_endpoints+="${etcd_endpoints:+,}http://127.0.0.1:$((first_port + 20 + id))"
 		peers+="${peers:+,}$id=http://$link_host:$((first_port + 30 + id))"
 	done
 	for id in 1 2 3; do
 		# the quota is for the large values, whose history is kept
-		as_server "$(command -v etcd)" --name "$id" --data-dir "$base/etcd$id" --log-level error \
+		as_server "$base/etcd" --name "$id" --data-dir "$base/etcd$id" --log-level error \
 			--listen-client-urls "http://127.0.0.1:$((first_port + 20 + id))" \
 			--advertise-client-urls "http://127.0.0.1:$((first_port + 20 + id))" \
 			--listen-peer-urls "http://127.0.0.1:$((first_port + 30 + id))" \
