@@ -31,8 +31,8 @@
 const struct command commands[] = {
 	{"init", "FILE [ADDRESS]", 1, 2, SETUP | ONE(OPTION_NAME) | ONE(OPTION_PHYSICAL) | ONE(OPTION_FORCE),
 	 COMPLETE_NOTHING, "make the local server the first node, and write a join file",
-	 "Run this with sudo, or as the server's user. --dbname names the database to\n"
-	 "replicate, which is created if necessary. ADDRESS is the HOST[:PORT] at which other\n"
+	 "Run this with sudo, or as the server's user. --dbname names the database for\n"
+	 "the keys, which is created if necessary. ADDRESS is the HOST[:PORT] at which other\n"
 	 "nodes reach this one, by default its host name and port 7432.\n"
 	 "\n"
 	 "With --physical, all databases are replicated, and --dbname names the one for keys.\n"

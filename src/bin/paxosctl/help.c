@@ -100,7 +100,8 @@ static void print_commands(const char *first)
 
 static void print_summary(void)
 {
-	puts("paxosctl is the command-line client for paxoskv.\n"
+	puts("paxosctl is the command-line client for paxoskv, which gives PostgreSQL\n"
+		 "automatic failover (physical mode) and a consistent key store.\n"
 		 "\n"
 		 "Usage:\n"
 		 "  paxosctl [OPTION]... COMMAND [ARGUMENT]...\n"
