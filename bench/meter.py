@@ -22,10 +22,12 @@ from statistics import median, quantiles
 UNITS = ('CPU us', 'instructions', 'syscalls', 'switches', 'fsyncs')
 EVENTS = {'instructions:u': 'instructions', 'raw_syscalls:sys_enter': 'syscalls',
           'syscalls:sys_enter_fdatasync': 'fsyncs', 'syscalls:sys_enter_fsync': 'fsyncs'}
+WARM_UP_SECONDS = 3.0
 RAMP_SECONDS = 0.1
 TURN_SECONDS = 0.4
 # A turn must be long beside one operation, which batches and callgrind make slow.
 SLOW_TURN_SECONDS = 2.0
+KINDS: dict[str, str] = {}
 
 # Amounts by server, kind of process, and unit.
 Costs = Counter[tuple[str, str, str]]
@@ -56,13 +58,22 @@ def read(path: str) -> str:
         return ''
 
 
-def kind_of(pid: int) -> str:
-    command = read(f'/proc/{pid}/cmdline').replace('\0', ' ')
-    if not command.startswith('postgres: '):
-        return re.sub('^(postgres|callgrind.*)', 'postmaster', read(f'/proc/{pid}/comm').strip())
-    if '127.0.0.1(' in command and 'walsender' not in command:
-        return 'backend'
-    return command.removeprefix('postgres: ').removeprefix('paxoskv ').split()[0]
+def postmaster_line(server: Path, number: int) -> str:
+    return ''.join(read(f'{server}/postmaster.pid').splitlines()[number - 1:number])
+
+
+def name_processes(system: System) -> None:
+    """Process titles would not do, because they cannot be set under valgrind."""
+    query = "SELECT pid, regexp_replace(backend_type, '^(paxoskv|client) | worker$', '', 'g') FROM pg_stat_activity"
+    for server in system.servers:
+        if pid := postmaster_line(server, 1):
+            psql = ['psql', '-XAt', '-h', postmaster_line(server, 5), '-p', postmaster_line(server, 4), '-U', 'postgres']
+            lines = subprocess.run([*psql, '-c', query], check=True, capture_output=True, text=True).stdout.splitlines()
+            KINDS.update({pid: 'postmaster'}, **dict(line.split('|') for line in lines))
+
+
+def kind_of(pid: str) -> str:
+    return KINDS.get(pid) or re.sub('^(postgres|callgrind.*)', 'other', read(f'/proc/{pid}/comm').strip())
 
 
 def processes_of(system: System) -> dict[int, tuple[str, str]]:
@@ -71,7 +82,7 @@ def processes_of(system: System) -> dict[int, tuple[str, str]]:
     for pid in filter(str.isdigit, os.listdir('/proc')):
         with suppress(OSError):
             if name := names.get(os.readlink(f'/proc/{pid}/cwd')):
-                found[int(pid)] = (name, kind_of(int(pid)))
+                found[int(pid)] = (name, kind_of(pid))
     return found
 
 
@@ -138,7 +149,7 @@ def count_with_perf(system: System, seconds: float) -> Turn:
 
 def reload_servers(system: System) -> None:
     for directory in system.servers:
-        if pid := read(f'{directory}/postmaster.pid').partition('\n')[0]:
+        if pid := postmaster_line(directory, 1):
             os.kill(int(pid), signal.SIGHUP)
     time.sleep(1)
     settle(system)
@@ -147,7 +158,7 @@ def reload_servers(system: System) -> None:
 def count_with_callgrind(system: System, row: str, dumps: Path, profiles: Path) -> Turn:
     """A process writes one file just before a reload and one just after it.  An idle backend reloads when its next query arrives."""
     reload_servers(system)
-    turn = take_turn(system, 2 * SLOW_TURN_SECONDS)
+    turn = take_turn(system, SLOW_TURN_SECONDS)
     reload_servers(system)
     take_turn(system, 0.5)
     turn.costs.clear()
@@ -156,7 +167,7 @@ def count_with_callgrind(system: System, row: str, dumps: Path, profiles: Path) 
         files = sorted(dumps.glob(f'calls.{pid}.*'), key=lambda file: file.stat().st_mtime)
         if len(files) >= 4 and (total := re.search(r'^totals: (\d+)', files[-2].read_text(), re.MULTILINE)):
             turn.costs[(*process, 'instructions')] += int(total[1])
-            shutil.copy(files[-2], profiles / '.'.join((row, system.name, *process)))
+            shutil.copy(files[-2], profiles / '.'.join((row, *process)).replace(' ', '-'))
     return turn
 
 
@@ -224,10 +235,12 @@ def main() -> None:
     options = parser.parse_args()
     systems = [System(name, Path(clients), list(map(Path, servers))) for name, clients, *servers in map(str.split, options.system)]
     seconds = SLOW_TURN_SECONDS if options.rows > 1 else TURN_SECONDS
+    time.sleep(0.2)  # The clients are still starting.
     for system in systems:
-        while not any(log.stat().st_size for log in system.clients.glob('log.*')):
-            take_turn(system, 0.5)
-        take_turn(system, SLOW_TURN_SECONDS)
+        signal_clients(system, signal.SIGSTOP)
+    for system in systems:
+        take_turn(system, WARM_UP_SECONDS)
+        name_processes(system)
     for number in range(0 if options.callgrind else options.rounds):
         for system in systems if number % 2 else reversed(systems):
             system.turns.append(take_turn(system, seconds))
