@@ -39,6 +39,8 @@
 
 #define BULK_ROWS 64
 #define BULK_VALUE_BYTES 1000
+/* This is less than half, because each version also needs a line pointer. */
+#define SPARSE_FILLFACTOR 45
 
 /* One table, open in the transaction that runs. */
 typedef struct OpenTable
@@ -176,26 +178,73 @@ static Size size_of_tuple(TupleTableSlot *slot)
 
 /*
  * Removes dead versions from a row's page when the next one does not fit.  An index scan would do it each time that it
- * comes by, for one dead version at a time; and who goes to a row's place without one has to do it himself.
+ * comes by, for one dead version at a time, but we go to the row without one.
+ *
+ * Returns false if the page is full of the versions that this transaction has replaced.
  */
-static void make_room(OpenTable *table, ItemPointer place)
+static bool make_room(OpenTable *table, ItemPointer place)
 {
 	Buffer buffer = ReadBuffer(table->relation, ItemPointerGetBlockNumber(place));
+	Page page = BufferGetPage(buffer);
+	Size size = size_of_tuple(table->slot);
+	bool is_crowded = false;
 
-	/* Without a lock, as heap_page_prune_opt() looks at first: a wrong answer costs only time. */
-	if (PageGetHeapFreeSpace(BufferGetPage(buffer)) < size_of_tuple(table->slot))
+	/* This takes no lock, like the first test of heap_page_prune_opt(), because a wrong answer only costs time. */
+	if (PageGetHeapFreeSpace(page) < size)
+	{
 		heap_page_prune_opt(table->relation, buffer);
+		is_crowded = PageGetHeapFreeSpace(page) < size &&
+					 TransactionIdEquals(((PageHeader) page)->pd_prune_xid, GetCurrentTransactionId());
+	}
 	ReleaseBuffer(buffer);
+	return !is_crowded;
+}
+
+static void replace_tuple(OpenTable *table, ItemPointer place)
+{
+	CompatUpdateIndexes update_indexes;
+
+	simple_table_tuple_update(table->relation, place, table->slot, GetActiveSnapshot(), &update_indexes);
+	if (compat_update_all_indexes(update_indexes))
+		insert_entries_unchecked(table, table->slot);
+}
+
+/* Changes this process's cached copy of the option, unless an invalidation has replaced that. */
+static void swap_fillfactor(Relation relation, int expected, int fillfactor)
+{
+	StdRdOptions *options = (StdRdOptions *) relation->rd_options;
+
+	if (options != NULL && options->fillfactor == expected)
+		options->fillfactor = fillfactor;
+}
+
+/*
+ * Keys that were written together are likely to be written together again, and then each needs room for two versions on its page.  With
+ * the table's fillfactor, most of them would move, and need a new index entry, every time.  So they move once, to pages with more room.
+ */
+static void replace_tuple_on_sparse_page(OpenTable *table, ItemPointer place)
+{
+	volatile int usual = RelationGetFillFactor(table->relation, HEAP_DEFAULT_FILLFACTOR);
+	volatile int sparse = Min(usual, SPARSE_FILLFACTOR);
+
+	swap_fillfactor(table->relation, usual, sparse);
+	PG_TRY();
+	{
+		replace_tuple(table, place);
+	}
+	PG_FINALLY();
+	{
+		swap_fillfactor(table->relation, sparse, usual);
+	}
+	PG_END_TRY();
 }
 
 static void update_tuple(OpenTable *table, ItemPointer place)
 {
-	CompatUpdateIndexes update_indexes;
-
-	make_room(table, place);
-	simple_table_tuple_update(table->relation, place, table->slot, GetActiveSnapshot(), &update_indexes);
-	if (compat_update_all_indexes(update_indexes))
-		insert_entries_unchecked(table, table->slot);
+	if (make_room(table, place))
+		replace_tuple(table, place);
+	else
+		replace_tuple_on_sparse_page(table, place);
 	*place = table->slot->tts_tid;
 	ExecClearTuple(table->slot);
 	ResetPerTupleExprContext(table->executor);
@@ -299,6 +348,7 @@ void store_read_rows(StoreRows *open, ApplyRow **rows, int n)
 		n_sorted = count_sorted_imports(rows + i, n - i);
 		find_sorted_rows(open, rows + i, n_sorted);
 	}
+	lookup_release(&open->lookup);
 }
 
 bool store_has_row(const ApplyRow *row)

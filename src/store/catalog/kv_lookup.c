@@ -37,6 +37,13 @@ Lookup lookup_begin(Relation table)
 	return (Lookup){.table = table, .found = table_slot_create(table, NULL)};
 }
 
+void lookup_release(Lookup *lookup)
+{
+	ExecClearTuple(lookup->found);
+	if (lookup->index != NULL)
+		table_index_fetch_reset(lookup->scan->xs_heapfetch);
+}
+
 void lookup_end(Lookup *lookup)
 {
 	ExecDropSingleTupleTableSlot(lookup->found);

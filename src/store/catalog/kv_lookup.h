@@ -33,6 +33,8 @@ extern bool lookup_has_place(Relation table, ItemPointer place);
 extern Lookup lookup_begin(Relation table);
 /* True: the row is in "found" until the next call. */
 extern bool lookup_row(Lookup *lookup, const LookupKey *key);
+/* Forgets the row that was found.  Its page cannot be pruned until then, even by this process. */
+extern void lookup_release(Lookup *lookup);
 extern void lookup_end(Lookup *lookup);
 
 /* Returns a palloc'd copy of one key's value, and its revision; NULL and 0 if the key does not exist. */
