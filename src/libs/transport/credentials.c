@@ -56,7 +56,7 @@ static void renew(struct transport *t)
 {
 	t->credentials++;
 	t->renew_until_ms = t->now_ms + RENEW_MS;
-	for (struct peer *p = t->peers; p < t->peers + PEER_SLOTS; p++)
+	for (struct peer *p = t->peers; p < t->peers + t->n_slots; p++)
 	{
 		if (p->open != NULL)
 			p->dial_at_ms = t->now_ms + transport_random(t, BACKOFF_FIRST_MS);

@@ -27,7 +27,7 @@ struct peer *guest_slot(struct transport *t, uint32_t node_id)
 	struct peer *oldest = NULL;
 	uint32_t n = 0;
 
-	for (struct peer *p = t->peers; p < t->peers + PEER_SLOTS; p++)
+	for (struct peer *p = t->peers; p < t->peers + t->n_slots; p++)
 	{
 		if (!p->used || p->kind != PEER_GUEST)
 			continue;
@@ -46,7 +46,7 @@ uint32_t transport_guests(const struct transport *t, struct transport_guest gues
 {
 	uint32_t n = 0;
 
-	for (const struct peer *p = t->peers; p < t->peers + PEER_SLOTS && n < TRANSPORT_MAX_GUESTS; p++)
+	for (const struct peer *p = t->peers; p < t->peers + t->n_slots && n < TRANSPORT_MAX_GUESTS; p++)
 	{
 		struct transport_guest *to = &guests[n];
 
@@ -79,7 +79,7 @@ void seeds_begin(struct transport *t)
 
 bool seeds_rest(const struct transport *t)
 {
-	for (const struct peer *p = t->peers; p < t->peers + PEER_SLOTS; p++)
+	for (const struct peer *p = t->peers; p < t->peers + t->n_slots; p++)
 	{
 		if (p->used && p->open != NULL && !paxos_id_is_none(&p->hello.cluster_id))
 			return true;
@@ -92,7 +92,7 @@ bool seed_is_reached(const struct transport *t, const struct socket_address *add
 	char where[64];
 
 	address_text(address, where, sizeof(where));
-	for (const struct peer *p = t->peers; p < t->peers + PEER_SLOTS; p++)
+	for (const struct peer *p = t->peers; p < t->peers + t->n_slots; p++)
 	{
 		if (p->used && p->open != NULL && p->open->dialed && strcmp(p->open->where, where) == 0)
 			return true;
@@ -102,7 +102,7 @@ bool seed_is_reached(const struct transport *t, const struct socket_address *add
 
 bool transport_seed_error(const struct transport *t, char error[TRANSPORT_ERROR_MAX])
 {
-	for (const struct peer *p = t->peers; p < t->peers + PEER_SLOTS && !seeds_rest(t); p++)
+	for (const struct peer *p = t->peers; p < t->peers + t->n_slots && !seeds_rest(t); p++)
 	{
 		if (!p->used || p->kind != PEER_SEED || p->status.last_error[0] == '\0')
 			continue;

@@ -251,6 +251,7 @@ struct transport
 	uint32_t n_listeners;
 	struct listener listeners[TRANSPORT_MAX_LISTEN];
 	struct peer peers[PEER_SLOTS];
+	int n_slots; /* no later one has ever been used */
 	struct connection *connections;
 	struct stream streams[TRANSPORT_STREAMS];
 	uint32_t unauthenticated;

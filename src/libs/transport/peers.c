@@ -30,7 +30,7 @@
 
 struct peer *peer_find(const struct transport *t, uint32_t node_id)
 {
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 	{
 		const struct peer *p = &t->peers[i];
 
@@ -51,6 +51,8 @@ struct peer *peer_new(struct transport *t, uint32_t node_id, enum peer_kind kind
 			continue;
 		memset(p, 0, sizeof(*p));
 		p->used = true;
+		if (i >= t->n_slots)
+			t->n_slots = i + 1;
 		p->kind = kind;
 		p->node_id = node_id;
 		p->away_since_ms = t->now_ms;
@@ -281,14 +283,14 @@ void peers_announce(struct transport *t)
 	t->in_callback = true;
 	/* A callback may change it all again; what is left then is for the end of the poll, or the next one. */
 	t->announce = false;
-	for (struct peer *p = t->peers; p < t->peers + PEER_SLOTS; p++)
+	for (struct peer *p = t->peers; p < t->peers + t->n_slots; p++)
 	{
 		if (!is_gone(t, p))
 			continue;
 		p->announced = p->lost = false;
 		to->on_disconnected(to->context, p->node_id, p->reset);
 	}
-	for (struct peer *p = t->peers; p < t->peers + PEER_SLOTS; p++)
+	for (struct peer *p = t->peers; p < t->peers + t->n_slots; p++)
 	{
 		if (p->announced || !p->used || peer_way(p, t) == NULL)
 			continue;
@@ -356,7 +358,7 @@ static void peer_tick(struct transport *t, struct peer *p)
 
 void peers_tick(struct transport *t)
 {
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 	{
 		if (t->peers[i].used)
 			peer_tick(t, &t->peers[i]);
@@ -365,7 +367,7 @@ void peers_tick(struct transport *t)
 
 void peers_answer(struct transport *t, const struct resolver_answer *answer)
 {
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 	{
 		struct peer *p = &t->peers[i];
 		const char *address;
@@ -439,7 +441,7 @@ static void add_peer(struct transport *t, const struct transport_peer *from)
 
 void transport_set_peers(struct transport *t, const struct transport_peer *peers, uint32_t n_peers)
 {
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 	{
 		struct peer *p = &t->peers[i];
 		bool keep = p->kind == PEER_GUEST;
@@ -461,7 +463,7 @@ void transport_set_hints(struct transport *t, const struct transport_peer *hints
 	t->n_hints = n_hints < TRANSPORT_MAX_PEERS ? n_hints : TRANSPORT_MAX_PEERS;
 	for (uint32_t i = 0; i < t->n_hints; i++)
 		t->hints[i] = hints[i];
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 	{
 		struct peer *p = &t->peers[i];
 		char configured[PAXOS_ADDRESS_MAX + 1];
@@ -518,7 +520,7 @@ void transport_set_members(struct transport *t, const struct paxos_config *confi
 	t->self.epoch = config->epoch;
 	t->self.joins = false;
 	t->have_members = true;
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 	{
 		if (t->peers[i].used)
 			check_membership(t, &t->peers[i], config);

@@ -56,7 +56,7 @@ static uint32_t relay_for(const struct transport *t, const struct peer *p)
 	uint32_t best = 0;
 	bool stays = false;
 
-	for (const struct peer *relay = t->peers; relay < t->peers + PEER_SLOTS; relay++)
+	for (const struct peer *relay = t->peers; relay < t->peers + t->n_slots; relay++)
 	{
 		if (!leads_to(t, relay, p))
 			continue;
@@ -106,7 +106,7 @@ static void find_way(struct transport *t, struct peer *p)
 
 static void find_ways(struct transport *t)
 {
-	for (struct peer *p = t->peers; t->have_members && p < t->peers + PEER_SLOTS; p++)
+	for (struct peer *p = t->peers; t->have_members && p < t->peers + t->n_slots; p++)
 	{
 		if (p->used && p->kind == PEER_LISTED)
 			find_way(t, p);
@@ -130,7 +130,7 @@ static void collect_links(struct transport *t)
 {
 	struct wire_links links = {.n = 0};
 
-	for (const struct peer *p = t->peers; p < t->peers + PEER_SLOTS; p++)
+	for (const struct peer *p = t->peers; p < t->peers + t->n_slots; p++)
 	{
 		if (can_relay(t, p) && !is_silent(t, p))
 			links.links[links.n++] = (struct wire_link){p->node_id, p->member_store, p->hello.features};
@@ -159,7 +159,7 @@ void relay_tick(struct transport *t)
 	if (!t->have_members)
 		return;
 	collect_links(t);
-	for (struct peer *p = t->peers; p < t->peers + PEER_SLOTS; p++)
+	for (struct peer *p = t->peers; p < t->peers + t->n_slots; p++)
 		tell_links(t, p);
 	find_ways(t);
 }

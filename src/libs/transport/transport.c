@@ -203,7 +203,7 @@ static void tick(struct transport *t)
 static void start_clock(struct transport *t, uint64_t now_ms)
 {
 	t->started = true;
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 	{
 		t->peers[i].dial_at_ms += now_ms;
 		t->peers[i].away_since_ms += now_ms;
@@ -252,7 +252,7 @@ uint64_t transport_next_deadline(const struct transport *t)
 			deadline = earlier(deadline, t->listeners[i].retry_at_ms);
 	}
 	deadline = earlier(deadline, streams_deadline(t));
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 		deadline = earlier(deadline, peer_deadline(&t->peers[i], t));
 	for (const struct connection *c = t->connections; c != NULL; c = c->next)
 		deadline = earlier(deadline, connection_deadline(c));
@@ -399,7 +399,7 @@ void transport_status(const struct transport *t, struct transport_status *status
 		if (t->listeners[i].error[0] != '\0')
 			memcpy(status->listen_error, t->listeners[i].error, sizeof(status->listen_error));
 	}
-	for (int i = 0; i < PEER_SLOTS; i++)
+	for (int i = 0; i < t->n_slots; i++)
 	{
 		if (t->peers[i].used && t->peers[i].kind == PEER_LISTED && status->n_peers < TRANSPORT_MAX_PEERS)
 			peer_status(t, &t->peers[i], &status->peers[status->n_peers++]);
