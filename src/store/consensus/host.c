@@ -14,13 +14,13 @@
 #include "store/shared/settings.h"
 #include "store/shared/watch.h"
 
-/* How long entries that no client of this node waits for may gather. */
-#define GATHER_MS 2
+/* How long entries that no client of this node waits for may gather, with and without watchers. */
+#define GATHER_WATCHED_MS 2
+#define GATHER_MS 10
 /* The primary's transactions gather for longer, because replay has to open their tables for each batch. */
 #define GATHER_STEPS_MS 40
-/* Beyond this many entries the time is cut short, so that the node does not seem to lag. */
+/* Beyond this many entries that time is cut short, so that the node does not seem to lag. */
 #define GATHER_MANY_SLOTS 64
-#define GATHER_MANY_MS 10
 /* A3, X4: bytes in flight to each follower. */
 #define WINDOW_BYTES PAXOS_MAX_WINDOW_BYTES
 /* A6: far above the sum of all windows. */
@@ -200,9 +200,15 @@ static void wake_apply(ConsensusWorker *consensus, bool at_once, uint64 gather_m
 		consensus->wake_apply_ms = due_ms;
 }
 
+/* Workers do not count, since every node has one that watches. */
+static bool has_watchers(void)
+{
+	return watch_ring() != NULL && pg_atomic_read_u32(&watch_ring()->clients) > 0;
+}
+
 /*
  * Watchers and callers of paxos_wait() send nothing to the leader, which would therefore delay its messages to this node (see
- * coalesce.h).  An occasional read on their behalf prevents that.  Workers do not count, since every node has one that watches.
+ * coalesce.h).  An occasional read on their behalf prevents that.
  */
 static void announce_waiters(ConsensusWorker *consensus, bool has_new_entries)
 {
@@ -215,7 +221,7 @@ static void announce_waiters(ConsensusWorker *consensus, bool has_new_entries)
 	awaited_slot = consensus->awaited_slot;
 	if (!has_new_entries || consensus->now_ms < announced_ms + COALESCE_CLIENTS_MS / 2)
 		return;
-	if (shmem_apply_is_awaited() || (watch_ring() != NULL && pg_atomic_read_u32(&watch_ring()->clients) > 0))
+	if (shmem_apply_is_awaited() || has_watchers())
 	{
 		announced_ms = consensus->now_ms;
 		host_note_input(consensus, "read");
@@ -268,7 +274,9 @@ void host_pump_feed(ConsensusWorker *consensus)
 			consensus_log_failed(consensus, &error);
 		wrote = true;
 		if (!early_commit_try(consensus, feed->next_slot, &entry, &answered))
-			gather_ms = Min(gather_ms, has_steps(&entry) ? GATHER_STEPS_MS : GATHER_MS);
+			gather_ms = Min(gather_ms, has_steps(&entry) ? GATHER_STEPS_MS
+									   : has_watchers()  ? GATHER_WATCHED_MS
+														 : GATHER_MS);
 		note_policy(feed->next_slot, &entry);
 		full = !feed_write(feed, &entry);
 		if (full)
@@ -278,7 +286,7 @@ void host_pump_feed(ConsensusWorker *consensus)
 	if (wrote)
 		answers_wake(&answered);
 	if (feed->next_slot > consensus->applied + GATHER_MANY_SLOTS)
-		gather_ms = Min(gather_ms, GATHER_MANY_MS);
+		gather_ms = Min(gather_ms, GATHER_MS);
 	if (wrote || consensus->wake_apply_ms != 0)
 		wake_apply(consensus,
 				   full || (consensus->wake_apply_ms != 0 && consensus->now_ms >= consensus->wake_apply_ms),
