@@ -495,6 +495,22 @@ static void name_rows_of_stop_sign(Fold *fold, const ApplyEntry *entry)
 		(void) fold_find_row(fold, &operations[i]);
 }
 
+/* An entry that was given up may be malformed. */
+static int count_operations(const ApplyEntry *entries, int n)
+{
+	int count = 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		struct command_reader reader;
+
+		count += !entries[i].given_up && command_open(&reader, &entries[i].entry) == DECODE_OK
+					 ? (int) reader.remaining
+					 : 1;
+	}
+	return count;
+}
+
 /* The rows that the batch names, with what the table has of them. */
 static void load_rows(Fold *fold, const ApplyEntry *entries, int n)
 {
@@ -727,7 +743,7 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	int i;
 
 	shards_load(state);
-	fold_init(&fold, state, n);
+	fold_init(&fold, state, count_operations(entries, n));
 	fold.own_session = own_session;
 	fold.details_context = details_context;
 	load_rows(&fold, entries, n);

@@ -61,21 +61,13 @@ static void append_to_digest(const WatchHead *head, const char *partition, const
 
 static void append(const WatchHead *head, const char *partition, const char *key, const char *value)
 {
-	WatchHead written = *head;
-
 	if (overflows || (uint64) events.len + watch_event_length(head) > watch_ring()->size / 2)
 	{
 		append_to_digest(head, partition, key, value);
 		return;
 	}
-	written.length = (uint32) watch_event_length(head);
-	enlargeStringInfo(&events, (int) written.length);
-	appendBinaryStringInfoNT(&events, (char *) &written, sizeof(written));
-	appendBinaryStringInfoNT(&events, partition, head->partition_length);
-	appendBinaryStringInfoNT(&events, key, (int) head->key_length);
-	appendBinaryStringInfoNT(&events, value, (int) head->value_length);
-	while ((uint64) events.len % MAXIMUM_ALIGNOF != 0)
-		appendStringInfoChar(&events, '\0');
+	enlargeStringInfo(&events, (int) watch_event_length(head));
+	events.len += (int) watch_write_event(events.data + events.len, *head, partition, key, value);
 }
 
 /* One for each key and revision: of several operations of a command the last one counts.  In a digest, the earlier one may have moved. */

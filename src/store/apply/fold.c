@@ -53,9 +53,9 @@ static bool is_same_key(const ApplyRow *left, const ApplyRow *right)
 
 /* ---------------------------------------------------------------- the table of rows */
 
-void fold_init(Fold *fold, ApplyState *state, int n_entries)
+void fold_init(Fold *fold, ApplyState *state, int n_keys)
 {
-	fold->table = row_table_create(CurrentMemoryContext, 2 * (uint32) n_entries, NULL);
+	fold->table = row_table_create(CurrentMemoryContext, 2 * (uint32) n_keys, NULL);
 	fold->room = 256;
 	fold->rows = palloc(fold->room * sizeof(ApplyRow *));
 	fold->n_rows = 0;

@@ -33,7 +33,8 @@ typedef struct Fold
 	Value purged_key;    /* at which the last purge has reached its limit, or empty */
 } Fold;
 
-extern void fold_init(Fold *fold, ApplyState *state, int n_entries);
+/* n_keys is an estimate. */
+extern void fold_init(Fold *fold, ApplyState *state, int n_keys);
 /* Writes the rows and closes the table. */
 extern void fold_end(Fold *fold);
 

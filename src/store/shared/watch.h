@@ -41,6 +41,20 @@ static inline uint64 watch_event_length(const WatchHead *head)
 	return MAXALIGN(sizeof(*head) + head->partition_length + head->key_length + (uint64) head->value_length);
 }
 
+/* Returns the event's length, including its padding. */
+static inline uint32 watch_write_event(char *to, WatchHead head, const char *partition, const char *key,
+									   const char *value)
+{
+	char *text = to + sizeof(head);
+
+	head.length = (uint32) watch_event_length(&head);
+	memcpy(to, &head, sizeof(head));
+	memcpy(text, partition, head.partition_length);
+	memcpy(text + head.partition_length, key, head.key_length);
+	memcpy(text + head.partition_length + head.key_length, value, head.value_length);
+	return head.length;
+}
+
 typedef struct WatchRing
 {
 	uint64 size; /* constant; 0 if the ring is disabled */

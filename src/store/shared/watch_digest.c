@@ -125,17 +125,11 @@ uint32 digest_write_event(char *to, const WatchHead *head, const char *partition
 						  const char *value)
 {
 	WatchHead written = *head;
-	char *text = to + sizeof(written);
 	uint32 kept = Min(name_length(head), digest_largest_event() - (uint32) sizeof(written));
 
 	if (watch_event_length(head) > digest_largest_event())
 		make_gap(&written, kept, alphabet_after(head, key, kept));
-	written.length = (uint32) watch_event_length(&written);
-	memcpy(to, &written, sizeof(written));
-	memcpy(text, partition, written.partition_length);
-	memcpy(text + written.partition_length, key, written.key_length);
-	memcpy(text + written.partition_length + written.key_length, value, written.value_length);
-	return written.length;
+	return watch_write_event(to, written, partition, key, value);
 }
 
 /* ---------------------------------------------------------------- condensing */

@@ -15,6 +15,7 @@
 #include "store/shared/watchers.h"
 
 #define BUCKETS 4096
+#define PARTITION_GROUPS 251
 /* H5: how many sleepers one process wakes. */
 #define FAN_OUT 4
 
@@ -54,7 +55,7 @@ typedef struct Registry
 {
 	WatchCursor quiet; /* the watchers of all events up to here have been called */
 	bool is_overflowing;
-	int n_armed;
+	int n_armed[PARTITION_GROUPS]; /* by the hash of the partition */
 	dlist_head due;
 	dlist_head buckets[BUCKETS];
 	Watcher by_procno[FLEXIBLE_ARRAY_MEMBER];
@@ -109,7 +110,8 @@ static void set_state(Watcher *watcher, WatcherState state)
 		dlist_delete(&watcher->link);
 	for (int i = 0; watcher->state == WATCHER_ARMED && i < watcher->n_prefixes; i++)
 		dlist_delete(&watcher->prefixes[i].link);
-	registry->n_armed += (state == WATCHER_ARMED) - (watcher->state == WATCHER_ARMED);
+	registry->n_armed[watcher->partition_hash % PARTITION_GROUPS] +=
+		(state == WATCHER_ARMED) - (watcher->state == WATCHER_ARMED);
 	watcher->state = state;
 	if (state == WATCHER_DUE)
 		dlist_push_tail(&registry->due, &watcher->link);
@@ -172,6 +174,8 @@ static void call_for_event(const WatchHead *head, const char *partition, const c
 				call(&registry->by_procno[i]);
 		return;
 	}
+	if (registry->n_armed[hash % PARTITION_GROUPS] == 0)
+		return;
 	call_for_prefix(hash);
 	for (uint32 i = 0; i < head->key_length; i++)
 	{
@@ -182,7 +186,7 @@ static void call_for_event(const WatchHead *head, const char *partition, const c
 
 static void call_for_events(const char *events, uint64 length)
 {
-	for (uint64 at = 0; at < length && registry->n_armed > 0;)
+	for (uint64 at = 0; at < length;)
 	{
 		const WatchHead *head = (const WatchHead *) (events + at);
 		const char *partition = events + at + sizeof(*head);
@@ -217,8 +221,7 @@ void watchers_begin_overflow(const char *events, uint64 length)
 void watchers_call(const WatchHead *head, const char *partition, const char *key)
 {
 	LWLockAcquire(registry_lock, LW_EXCLUSIVE);
-	if (registry->n_armed > 0)
-		call_for_event(head, partition, key);
+	call_for_event(head, partition, key);
 	unlock_and_wake();
 }
 
