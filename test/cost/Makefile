@@ -1,4 +1,4 @@
-# Instructions of core and log per put, accept and read.  Output under build/cost/.
+# Instructions per operation.  Output under build/cost/.
 #
 #   make run       counts them and compares with the file "expected"
 #   make write     stores what is counted now
