@@ -167,10 +167,10 @@ static void finish_insert(OpenTable *table, TupleTableSlot *slot, ApplyRow *row)
 	ExecClearTuple(slot);
 }
 
-/* What the new row takes on its page, or a little less. */
+/* What the new row takes on its page.  If this were too little, a page that needs pruning could be left as it is, and all its rows would move. */
 static Size size_of_tuple(TupleTableSlot *slot)
 {
-	Size size = SizeofHeapTupleHeader +
+	Size size = MAXALIGN(SizeofHeapTupleHeader + BITMAPLEN(slot->tts_tupleDescriptor->natts)) +
 				heap_compute_data_size(slot->tts_tupleDescriptor, slot->tts_values, slot->tts_isnull);
 
 	return Min(MAXALIGN(size), TOAST_TUPLE_TARGET);
