@@ -251,7 +251,7 @@ struct transport
 	uint32_t n_listeners;
 	struct listener listeners[TRANSPORT_MAX_LISTEN];
 	struct peer peers[PEER_SLOTS];
-	int n_slots; /* no later one has ever been used */
+	int n_slots; /* slots at or above this index have never been used */
 	struct connection *connections;
 	struct stream streams[TRANSPORT_STREAMS];
 	uint32_t unauthenticated;

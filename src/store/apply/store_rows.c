@@ -39,8 +39,11 @@
 
 #define BULK_ROWS 64
 #define BULK_VALUE_BYTES 1000
-/* This is less than half, because each version also needs a line pointer. */
-#define SPARSE_FILLFACTOR 45
+/*
+ * The fillfactor that leaves room for a second version of each row, with its line pointer and a slightly longer value.  Two of the
+ * largest rows that are not toasted would not share a page with the lower one.
+ */
+#define SPARSE_FILLFACTOR(row_bytes) ((row_bytes) > 1000 ? 50 : 45)
 
 /* One table, open in the transaction that runs. */
 typedef struct OpenTable
@@ -220,12 +223,12 @@ static void swap_fillfactor(Relation relation, int expected, int fillfactor)
 
 /*
  * Keys that were written together are likely to be written together again, and then each needs room for two versions on its page.  With
- * the table's fillfactor, most of them would move, and need a new index entry, every time.  So they move once, to pages with more room.
+ * the table's fillfactor, most of them would move, and need a new index entry, every time.  So they move to pages with more room.
  */
 static void replace_tuple_on_sparse_page(OpenTable *table, ItemPointer place)
 {
 	volatile int usual = RelationGetFillFactor(table->relation, HEAP_DEFAULT_FILLFACTOR);
-	volatile int sparse = Min(usual, SPARSE_FILLFACTOR);
+	volatile int sparse = Min(usual, SPARSE_FILLFACTOR(size_of_tuple(table->slot)));
 
 	swap_fillfactor(table->relation, usual, sparse);
 	PG_TRY();

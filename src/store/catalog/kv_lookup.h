@@ -33,7 +33,7 @@ extern bool lookup_has_place(Relation table, ItemPointer place);
 extern Lookup lookup_begin(Relation table);
 /* True: the row is in "found" until the next call. */
 extern bool lookup_row(Lookup *lookup, const LookupKey *key);
-/* Forgets the row that was found.  Its page cannot be pruned until then, even by this process. */
+/* Unpins the last row's page, so that it can be pruned. */
 extern void lookup_release(Lookup *lookup);
 extern void lookup_end(Lookup *lookup);
 

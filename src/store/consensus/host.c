@@ -17,6 +17,7 @@
 /* How long entries that no client of this node waits for may gather, with and without watchers. */
 #define GATHER_WATCHED_MS 2
 #define GATHER_MS 10
+#define WATCHER_PAUSE_MS 1000
 /* The primary's transactions gather for longer, because replay has to open their tables for each batch. */
 #define GATHER_STEPS_MS 40
 /* Beyond this many entries that time is cut short, so that the node does not seem to lag. */
@@ -200,10 +201,14 @@ static void wake_apply(ConsensusWorker *consensus, bool at_once, uint64 gather_m
 		consensus->wake_apply_ms = due_ms;
 }
 
-/* Workers do not count, since every node has one that watches. */
-static bool has_watchers(void)
+/* Workers do not count, since every node has one that watches.  A client that polls still counts between its calls. */
+static bool has_watchers(const ConsensusWorker *consensus)
 {
-	return watch_ring() != NULL && pg_atomic_read_u32(&watch_ring()->clients) > 0;
+	static uint64 until_ms = 0;
+
+	if (watch_ring() != NULL && pg_atomic_read_u32(&watch_ring()->clients) > 0)
+		until_ms = consensus->now_ms + WATCHER_PAUSE_MS;
+	return consensus->now_ms < until_ms;
 }
 
 /*
@@ -221,7 +226,7 @@ static void announce_waiters(ConsensusWorker *consensus, bool has_new_entries)
 	awaited_slot = consensus->awaited_slot;
 	if (!has_new_entries || consensus->now_ms < announced_ms + COALESCE_CLIENTS_MS / 2)
 		return;
-	if (shmem_apply_is_awaited() || has_watchers())
+	if (shmem_apply_is_awaited() || has_watchers(consensus))
 	{
 		announced_ms = consensus->now_ms;
 		host_note_input(consensus, "read");
@@ -274,9 +279,9 @@ void host_pump_feed(ConsensusWorker *consensus)
 			consensus_log_failed(consensus, &error);
 		wrote = true;
 		if (!early_commit_try(consensus, feed->next_slot, &entry, &answered))
-			gather_ms = Min(gather_ms, has_steps(&entry) ? GATHER_STEPS_MS
-									   : has_watchers()  ? GATHER_WATCHED_MS
-														 : GATHER_MS);
+			gather_ms = Min(gather_ms, has_steps(&entry)         ? GATHER_STEPS_MS
+									   : has_watchers(consensus) ? GATHER_WATCHED_MS
+																 : GATHER_MS);
 		note_policy(feed->next_slot, &entry);
 		full = !feed_write(feed, &entry);
 		if (full)

@@ -31,4 +31,8 @@ $cluster->query(1, "SELECT paxos_batch(array_agg('new' || i), array_agg(repeat('
 cmp_ok($cluster->query(1, "SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'new%' GROUP BY (ctid::text::point)[0] ORDER BY 1 DESC LIMIT 1"),
 	'>', 30, "new keys still fill pages to the table's fillfactor");
 
+$cluster->query(1, "SELECT paxos_batch(array_agg('large' || i), array_agg(repeat('$_', 1800))) FROM generate_series(1, 300) AS i") for 'a' .. 'e';
+cmp_ok($cluster->query(1, "SELECT count(DISTINCT (ctid::text::point)[0]) FROM paxoskv.kv WHERE key LIKE 'large%'"),
+	'<', 220, 'large rows that have moved still share pages');
+
 done_testing();
