@@ -327,6 +327,7 @@ static bool collect_leaves(Node *node, Leaves *leaves)
 	const PartitionBoundSpec *bound = (const PartitionBoundSpec *) node;
 	char *text = node != NULL ? leaf_text(node, leaves->table) : "";
 	bool is_builtin = strncmp(text, "pg_catalog.", strlen("pg_catalog.")) == 0;
+	ListCell *cell;
 
 	if (text[0] != '\0' && (IsA(node, Const) || is_builtin))
 		leaves->wording = lappend(leaves->wording, text);
@@ -337,6 +338,8 @@ static bool collect_leaves(Node *node, Leaves *leaves)
 	}
 	if (node == NULL || IsA(node, RangeTblEntry))
 		return false;
+	foreach (cell, IsA(node, RowCompareExpr) ? ((RowCompareExpr *) node)->opnos : NIL)
+		(void) collect_leaves((Node *) &(OpExpr){.xpr = {T_OpExpr}, .opno = lfirst_oid(cell)}, leaves);
 	if (IsA(node, PartitionBoundSpec))
 		return collect_leaves((Node *) list_make3(bound->listdatums, bound->lowerdatums, bound->upperdatums),
 							  leaves);

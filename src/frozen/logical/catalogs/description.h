@@ -9,7 +9,7 @@
 #include "access/attnum.h"
 
 /* Hashes can only be compared between nodes that have the same format.  Raise the number with any change to descriptions. */
-#define DESCRIPTION_FORMAT "2/" PG_MAJORVERSION
+#define DESCRIPTION_FORMAT "3/" PG_MAJORVERSION
 
 typedef enum DescribedKind
 {

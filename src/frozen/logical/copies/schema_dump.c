@@ -61,16 +61,17 @@ static bool starts_with(const char *text, const char *prefix)
 }
 
 /*
- * Some constructs use an operator "=" and have no syntax for its schema.  With a dump's empty search_path they fail for hstore, and
- * silently become case-sensitive for citext.  Any schema in the path can also change what other names mean, so an object only gets
- * those of the operators that it or its parts depend on.  $1 has its catalog and OID.
+ * Some constructs use an operator "=" and have no syntax for its schema, and a comparison of rows has one name for the operators of all
+ * columns.  With a dump's empty search_path they fail for hstore, and silently become case-sensitive for citext.  Any schema in the
+ * path can also change what other names mean, so an object only gets those of the operators that it or its parts depend on.  $1 has its
+ * catalog and OID, and %s is a pattern for the operators' names.
  */
-#define EQUALITY_SCHEMAS                                                                                     \
+#define OPERATOR_SCHEMAS                                                                                     \
 	"WITH RECURSIVE o (class, id) AS (SELECT ($1::oid[])[1], ($1::oid[])[2] UNION SELECT classid, objid "    \
 	"FROM o JOIN pg_depend ON (refclassid, refobjid) = (class, id) WHERE deptype IN ('a', 'e', 'i')) "       \
 	"SELECT DISTINCT nspname FROM o JOIN pg_depend ON (classid, objid) = (class, id) "                       \
 	"JOIN pg_operator AS p ON (p.tableoid, p.oid) = (refclassid, refobjid) "                                 \
-	"JOIN pg_namespace AS n ON n.oid = oprnamespace WHERE oprname = '=' ORDER BY 1"
+	"JOIN pg_namespace AS n ON n.oid = oprnamespace WHERE oprname ~ '%s' ORDER BY 1"
 
 /*
  * Returns "<schema> <name>" for each object of an ordinary role that could be mistaken for somebody else's, and one empty row.  A function can be
@@ -109,6 +110,21 @@ static bool may_imply_equality(const char *sql)
 		   strstr(sql, "CASE ") != NULL || strstr(sql, " USING (") != NULL || strstr(sql, ") IN (") != NULL;
 }
 
+/* Whether this text, which follows an operator, can be the right side of a comparison of rows. */
+static bool begins_row(const char *text)
+{
+	return starts_with(text, " ROW(") || starts_with(text, " ( SELECT") ||
+		   starts_with(text, " ANY ( SELECT") || starts_with(text, " ALL ( SELECT");
+}
+
+static bool may_compare_rows(const char *sql)
+{
+	for (const char *sign = sql; (sign = strpbrk(sign, "<=>")) != NULL; sign++)
+		if (begins_row(sign + 1 + (sign[1] == ')')))
+			return true;
+	return false;
+}
+
 /* A statement that calls no function can only use the names in its text. */
 static bool is_safe_schema(Script *script, const char *schema, const char *sql)
 {
@@ -128,16 +144,33 @@ static bool is_safe_schema(Script *script, const char *schema, const char *sql)
 }
 
 /* If a schema has to be left out, the definition fails or gets another operator.  The receiver's comparison detects the latter (M51). */
-static const char *equality_path(Script *script, const char *sql)
+static const char *operator_path(Script *script, const char *sql)
 {
 	const char *object = psprintf("{%u,%u}", script->object.classId, script->object.objectId);
 	StringInfo path = makeStringInfo();
 	ListCell *cell;
 
-	foreach (cell, catalog_query(EQUALITY_SCHEMAS, object))
+	foreach (cell,
+			 catalog_query(psprintf(OPERATOR_SCHEMAS, may_compare_rows(sql) ? "^[<=>]+$" : "^=$"), object))
 		if (is_safe_schema(script, lfirst(cell), sql))
 			appendStringInfo(path, "%s%s", path->len > 0 ? ", " : "", quote_identifier(lfirst(cell)));
 	return path->data;
+}
+
+/*
+ * A dump qualifies the operator between two rows with the schema of the first column's, where those of the other columns may not exist.  If
+ * the token begins such an operator, this returns its sign, which ends at a parenthesis.
+ */
+static const char *find_row_operator(const char *token)
+{
+	const char *end = starts_with(token, "OPERATOR(") ? strchr(token, ')') : NULL;
+	const char *sign = end;
+
+	if (end == NULL || !begins_row(end + 1))
+		return NULL;
+	while (strchr("<=>", sign[-1]) != NULL)
+		sign--;
+	return sign[-1] == '.' && sign < end ? sign : NULL;
 }
 
 /*
@@ -156,8 +189,15 @@ static char *qualify_operators(const char *sql)
 	while (core_yylex(&value, &location, scanner) != 0)
 	{
 		const char *token = sql + location;
+		const char *sign = find_row_operator(token);
 		int length = (int) strspn(token, "+-*/<>=%^~!@#&|`?");
 
+		if (sign != NULL)
+		{
+			appendBinaryStringInfo(result, sql + start, location - start);
+			appendBinaryStringInfo(result, sign, (int) strcspn(sign, ")"));
+			start = (int) (strchr(sign, ')') + 1 - sql);
+		}
 		if ((int) strspn(token, "+-*/<>=%^") == length || token[-1] == '.')
 			continue;
 		appendBinaryStringInfo(result, sql + start, location - start);
@@ -181,7 +221,7 @@ static List *column_names(ObjectAddress index)
 
 static DumpStatement *add_sql(Script *script, const char *sql)
 {
-	const char *path = may_imply_equality(sql) ? equality_path(script, sql) : NULL;
+	const char *path = may_imply_equality(sql) || may_compare_rows(sql) ? operator_path(script, sql) : NULL;
 	const char *text = path != NULL && path[0] != '\0' ? qualify_operators(sql) : sql;
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
 	DumpStatement *statement = palloc(sizeof(*statement));

@@ -61,6 +61,9 @@ subtest 'a difference in constants on all secondaries' => sub {
 
 subtest 'a copy that has another meaning' => sub {
 	# The overload would capture this call, so the copy cannot have schema public in its search_path.
+	$cluster->as_app(q{CREATE VIEW paged AS SELECT pg_catalog.array_length(ARRAY[1], 1) FROM users WHERE (1, email) > (1, 'ann')});
+	like(prove(), qr/^1 .*rule public.paged.*meaning/s, 'is noticed in a comparison of rows');
+	$cluster->as_app('DROP VIEW paged');
 	$cluster->as_app('CREATE VIEW lost AS SELECT pg_catalog.array_length(ARRAY[1], 1) FROM users JOIN bans USING (email)');
 	like(prove(), qr/^1 .*rule public.lost.*meaning/s, 'fails the proof of a backup');
 	$cluster->expect($copied, 'difference stall snapshot failed_snapshot');
