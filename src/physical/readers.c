@@ -167,6 +167,20 @@ static void after_command(void)
 	sequel = SEQUEL_NONE;
 }
 
+/* A statement whose check was canceled is still parsed, against stale catalogs.  Whatever fails there says nothing about the cluster's. */
+static bool replace_error_by_cancel(const char *body)
+{
+	StringInfo error;
+
+	if (!was_canceled || strcmp(reply_field(body, PG_DIAG_SEVERITY_NONLOCALIZED), "ERROR") != 0)
+		return false;
+	was_canceled = false;
+	error = reply_make_error(body, "57014", "canceling statement due to user request",
+							 "It was waiting for this node to catch up with the primary.", "Retry it.");
+	replies_send(REPLY_ERROR, error->data, (size_t) error->len);
+	return true;
+}
+
 static bool before_reply(char type, const char *body, size_t length)
 {
 	bool is_own = type == REPLY_READY_FOR_QUERY && progress == PROGRESS_OWN_SYNC;
@@ -177,7 +191,7 @@ static bool before_reply(char type, const char *body, size_t length)
 		progress = strchr(PREPARING_REPLIES, type) != NULL ? PROGRESS_PREPARES : PROGRESS_RUNS;
 	if (type == REPLY_COMMAND_COMPLETE)
 		after_command();
-	return !is_own;
+	return !is_own && !(type == REPLY_ERROR && replace_error_by_cancel(body));
 }
 
 /*

@@ -94,7 +94,8 @@ subtest 'waiting' => sub {
 	my $stopped = session($standby, 'fresh', 'paxoskv.commit_timeout' => '1h');
 	pause_replay();
 	$cluster->query($primary, 'INSERT INTO t VALUES (1)');
-	for my $request ('TABLE t', 'BEGIN')
+	$cluster->query($primary, 'CREATE TABLE not_replayed ()');
+	for my $request ('TABLE t', 'BEGIN', 'TABLE not_replayed')
 	{
 		$wire->send(query($request));
 		await_waiter($wire);
