@@ -71,7 +71,7 @@ static void start_server(void)
 	data_files_wrap_redo();
 	database_copies_wrap_redo();
 	replay_locks_wrap_redo();
-	physical_watch_slots();
+	physical_watch_builtins();
 }
 
 static Size shmem_size(void)

@@ -190,8 +190,20 @@ static Datum advance_slot(PG_FUNCTION_ARGS)
 	return pg_replication_slot_advance(fcinfo);
 }
 
-void physical_watch_slots(void)
+/* On the primary, PostgreSQL has its own error. */
+static Datum promote(PG_FUNCTION_ARGS)
 {
+	if (RecoveryInProgress())
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("pg_promote() is not supported in physical mode"),
+						errdetail("The voters elect the primary."),
+						errhint("Use paxos_transfer_primary(), or \"paxosctl transfer-primary\".")));
+	return pg_promote(fcinfo);
+}
+
+void physical_watch_builtins(void)
+{
+	(void) builtin_replace("pg_promote", promote);
 	(void) builtin_replace("pg_drop_replication_slot", drop_slot);
 	(void) builtin_replace("pg_replication_slot_advance", advance_slot);
 }
@@ -314,11 +326,6 @@ static void check_builtin(Oid function)
 	const char *name = index != InvalidOidBuiltinMapping ? fmgr_builtins[index].funcName : "";
 	bool is_lock = strstr(name, "_advisory_") != NULL && strstr(name, "unlock") == NULL;
 
-	if (function == F_PG_PROMOTE)
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("pg_promote() is not supported in physical mode"),
-						errdetail("The voters elect the primary."),
-						errhint("Use paxos_transfer_primary(), or \"paxosctl transfer-primary\".")));
 	if ((!is_lock && strncmp(name, "be_lo", strlen("be_lo")) != 0) || !is_subject_to_gate())
 		return;
 	is_application = true;
@@ -332,11 +339,37 @@ static void check_builtin(Oid function)
 						errhint("Connect to the primary, or as a relayed role.")));
 }
 
+/* The originals of the functions that act_on_server() has replaced, by their index in fmgr_builtins. */
+static PGFunction *server_functions = NULL;
+
+static Datum act_on_server(PG_FUNCTION_ARGS)
+{
+	check_server_access(get_func_name(fcinfo->flinfo->fn_oid), "()");
+	return server_functions[fmgr_builtin_oid_index[fcinfo->flinfo->fn_oid]](fcinfo);
+}
+
+/*
+ * A query may mention a function that it never calls, so the check is left to the call.  That is too late with the fast path, which has
+ * looked up the function already.
+ */
+static void guard_server_function(Oid function)
+{
+	uint16 index = fmgr_builtin_oid_index[function];
+
+	if (server_functions == NULL)
+		server_functions =
+			MemoryContextAllocZero(TopMemoryContext, sizeof(PGFunction) * (Size) fmgr_nbuiltins);
+	if (fmgr_builtins[index].func != act_on_server)
+		server_functions[index] = builtin_replace_at(index, act_on_server);
+	if (debug_query_string == NULL || fmgr_builtins[index].func != act_on_server)
+		check_server_access(get_func_name(function), "()");
+}
+
 void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
 	if (access != OAT_FUNCTION_EXECUTE)
 		return;
 	if (session_status.ticket != 0 && (builtin_traits(object) & BUILTIN_ACTS_ON_SERVER) != 0)
-		check_server_access(get_func_name(object), "()");
+		guard_server_function(object);
 	(object >= FirstNormalObjectId ? check_function : check_builtin)(object);
 }

@@ -16,7 +16,7 @@ extern void physical_run_utility(Utility *utility, RunStatement next, void *argu
 extern void physical_end_statement(bool may_have_written);
 extern void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column,
 								   void *argument);
-/* While the library is preloaded: keeps relayed sessions from changing the primary's physical slots unawares. */
-extern void physical_watch_slots(void);
+/* While the library is preloaded: guards pg_promote(), and keeps relayed sessions from changing the primary's physical slots unawares. */
+extern void physical_watch_builtins(void);
 
 #endif /* PAXOSKV_PHYSICAL_STATEMENTS_H */

@@ -44,7 +44,7 @@ for my $call (@calls)
 	undef $wire;
 }
 my %exists = map { $_->[0] => 1 } @calls;
-like(join("\n", @errors), qr/\ASELECT pg_promote\(.*: 0A000\z/, 'all of them can be used, except that only the voters promote a node');
+is(join("\n", @errors), '', 'a query can mention any of them');
 is(join(' ', sort keys %pins), join(' ', sort grep { $exists{$_} } @pinning), 'only the expected ones pin a session');
 
 done_testing();
