@@ -47,11 +47,13 @@ PAGE = {
     ],
     'keys': [
         *(versus('put', Key('compare', 'put', 'leader', clients), 'synchronous', goal, 'alone')
-          for clients, goal in ((1, 1.1), (8, 1.2), (64, 1.6))),
+          for clients, goal in ((1, 1.15), (8, 1.4), (64, 1.5))),
+        versus('put / etcd 3.7', Key('compare', 'put', 'leader', 64), 'etcd', 2.0, 'alone'),
         versus('put of 10 kB', Key('compare', 'put-10kB', 'leader', 8), 'synchronous', 1.1, 'alone'),
-        versus('rows in batches of 1,000', Key('compare', 'batch', 'leader', 8), 'synchronous', 1.5, 'alone'),
+        versus('rows in batches of 1,000', Key('compare', 'batch', 'leader', 8), 'synchronous', 1.2, 'alone'),
         *(versus('get on a follower / plain SELECT', Key('compare', 'get', 'follower', clients), 'plain', goal, 'alone')
           for clients, goal in ((1, 0.5), (64, 0.85))),
+        versus('get on the leader / etcd 3.7', Key('compare', 'get', 'leader', 64), 'etcd'),
         versus('get with a read lease / plain SELECT', Key('compare', 'get', 'lease', 1), 'plain', 1.0, 'empty'),
         versus('5% writes, sites 30 ms apart', Key('compare', 'b-30ms', 'all', MIX_CLIENTS), 'synchronous'),
         versus('the same with read leases', Key('compare', 'b-30ms', 'all-lease', MIX_CLIENTS), 'synchronous'),
@@ -79,7 +81,6 @@ GOALS = [
     *(row for rows in PAGE.values() for row in rows),
     versus('get with a read lease / plain SELECT', Key('compare', 'get', 'lease', 64), 'plain', 1.2, 'empty'),
     versus('get on the leader / plain SELECT', Key('compare', 'get', 'leader', 64), 'plain', 0.9, 'alone'),
-    versus('put / etcd', Key('compare', 'put', 'leader', 64), 'etcd', 2.0, 'alone'),
     versus('get / etcd', Key('compare', 'get', 'leader', 256), 'etcd', 1.2, 'alone'),
     versus('put through a follower / the leader', Key('compare', 'put', 'follower', 64), 'leader', 0.85),
     versus('put of 1 MB / etcd', Key('compare', 'put-1000kB', 'leader', 8), 'etcd', 1.0, 'alone'),

@@ -142,7 +142,8 @@ def write_page(results: Results) -> None:
 
 
 def write_summary(results: Results) -> None:
-    baselines = {row.key: row.baseline for rows in PAGE.values() for row in rows}
+    # If a figure has several baselines, the first one counts.
+    baselines = {row.key: row.baseline for rows in PAGE.values() for row in reversed(rows)}
     for text, keys in SUMMARY.items():
         line = find_once(rf'^\| {re.escape(text)} \| [\d.]+(?: and [\d.]+)*', README_FILE)
         old_ratios = line.rpartition('| ')[2].split(' and ')
