@@ -339,37 +339,15 @@ static void check_builtin(Oid function)
 						errhint("Connect to the primary, or as a relayed role.")));
 }
 
-/* The originals of the functions that act_on_server() has replaced, by their index in fmgr_builtins. */
-static PGFunction *server_functions = NULL;
-
-static Datum act_on_server(PG_FUNCTION_ARGS)
-{
-	check_server_access(get_func_name(fcinfo->flinfo->fn_oid), "()");
-	return server_functions[fmgr_builtin_oid_index[fcinfo->flinfo->fn_oid]](fcinfo);
-}
-
 /*
- * A query may mention a function that it never calls, so the check is left to the call.  That is too late with the fast path, which has
- * looked up the function already.
+ * A function that acts on the server is refused as soon as a query mentions it.  The call itself could happen in a parallel worker,
+ * which does not know that its leader is relayed.
  */
-static void guard_server_function(Oid function)
-{
-	uint16 index = fmgr_builtin_oid_index[function];
-
-	if (server_functions == NULL)
-		server_functions =
-			MemoryContextAllocZero(TopMemoryContext, sizeof(PGFunction) * (Size) fmgr_nbuiltins);
-	if (fmgr_builtins[index].func != act_on_server)
-		server_functions[index] = builtin_replace_at(index, act_on_server);
-	if (debug_query_string == NULL || fmgr_builtins[index].func != act_on_server)
-		check_server_access(get_func_name(function), "()");
-}
-
 void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
 	if (access != OAT_FUNCTION_EXECUTE)
 		return;
 	if (session_status.ticket != 0 && (builtin_traits(object) & BUILTIN_ACTS_ON_SERVER) != 0)
-		guard_server_function(object);
+		check_server_access(get_func_name(object), "()");
 	(object >= FirstNormalObjectId ? check_function : check_builtin)(object);
 }

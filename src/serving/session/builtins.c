@@ -67,8 +67,8 @@ static const struct
 	{BUILTIN_HAS_EFFECT,
 	 " pg_cancel_backend pg_clear_attribute_stats pg_clear_relation_stats pg_create_restore_point "
 	 "pg_drop_replication_slot pg_import_system_collations pg_log_backend_memory_contexts "
-	 "pg_log_standby_snapshot pg_logical_slot_get_binary_changes pg_promote "
-	 "pg_logical_slot_get_changes pg_replication_origin_advance pg_replication_origin_create "
+	 "pg_log_standby_snapshot pg_logical_slot_get_binary_changes "
+	 "pg_logical_slot_get_changes pg_promote pg_replication_origin_advance pg_replication_origin_create "
 	 "pg_replication_origin_drop pg_replication_slot_advance pg_restore_attribute_stats "
 	 "pg_restore_relation_stats pg_stat_reset pg_stat_reset_backend_stats pg_stat_reset_replication_slot "
 	 "pg_stat_reset_shared pg_stat_reset_single_function_counters pg_stat_reset_single_table_counters "
@@ -111,16 +111,18 @@ int builtin_traits(Oid function)
  * calls in inlined SQL functions.  So this changes the function's entry in the server's table, which the loader has made read-only.
  * Privileges and catalogs stay as they are.
  */
-PGFunction builtin_replace_at(uint16 index, PGFunction replacement)
+PGFunction builtin_replace(const char *name, PGFunction replacement)
 {
-	FmgrBuiltin *entry = unconstify(FmgrBuiltin *, &fmgr_builtins[index]);
+	Oid function = fmgr_internal_function(name);
+	FmgrBuiltin *entry = unconstify(FmgrBuiltin *, &fmgr_builtins[fmgr_builtin_oid_index[function]]);
 	PGFunction original = entry->func;
 	size_t page_bytes = (size_t) sysconf(_SC_PAGESIZE);
 	char *page = (char *) &entry->func - (uintptr_t) &entry->func % page_bytes;
 
+	Assert(entry->foid == function);
 	if (mprotect(page, page_bytes, PROT_READ | PROT_WRITE) != 0)
 	{
-		ereport(WARNING, (errmsg("paxoskv could not adapt %s() to relayed sessions: %m", entry->funcName)));
+		ereport(WARNING, (errmsg("paxoskv could not adapt %s() to relayed sessions: %m", name)));
 		return original;
 	}
 	*(PGFunction volatile *) &entry->func = replacement;
@@ -129,9 +131,4 @@ PGFunction builtin_replace_at(uint16 index, PGFunction replacement)
 		page + page_bytes <= (const char *) &fmgr_builtins[fmgr_nbuiltins])
 		(void) mprotect(page, page_bytes, PROT_READ);
 	return original;
-}
-
-PGFunction builtin_replace(const char *name, PGFunction replacement)
-{
-	return builtin_replace_at(fmgr_builtin_oid_index[fmgr_internal_function(name)], replacement);
 }

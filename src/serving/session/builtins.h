@@ -16,7 +16,5 @@
 extern int builtin_traits(Oid function);
 /* Makes all calls of the function with that name in C go to the replacement.  Returns the original. */
 extern PGFunction builtin_replace(const char *name, PGFunction replacement);
-/* The same for an entry of fmgr_builtins. */
-extern PGFunction builtin_replace_at(uint16 index, PGFunction replacement);
 
 #endif /* PAXOSKV_PRIMARY_SESSION_BUILTINS_H */

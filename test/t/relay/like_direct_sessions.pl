@@ -79,9 +79,9 @@ subtest "one server's files and configuration" => sub {
 		"COPY t TO '$file'", "COPY t TO PROGRAM 'cat >/dev/null'", "SELECT pg_read_file('$file')", "SELECT pg_ls_dir('.')",
 		"SELECT pg_drop_replication_slot(slot_name) FROM pg_create_physical_replication_slot('s')");
 	is(ask($relayed, $_), '0A000', "$_ is refused") for @statements, "COPY t FROM '$file'", "SELECT lo_import('$file')", "SELECT lo_export(1, '$file')";
-	is(ask($relayed, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_read_file('$file') ELSE 'skipped' END"), 'skipped', 'a branch that is not taken is no call');
-	is($relayed->ask(query("EXPLAIN SELECT * FROM pg_ls_dir('.') WHERE pg_reload_conf()"))->{state}, '00000', 'nor is EXPLAIN');
-	is(ask($cluster->wire(3, user => 'boss'), "SELECT * FROM pg_ls_dir('.')"), '0A000', "a session's first call is refused, also in FROM");
+	my $parallel = $cluster->wire(3, user => 'boss');
+	ask($parallel, "SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')");
+	is(ask($parallel, "SELECT pg_read_file('$file')"), '0A000', "so is a call that a parallel worker would make, attempt $_") for 1, 2;
 	ask($direct, "SELECT pg_create_physical_replication_slot('kept', true)");
 	is(ask($relayed, $_), '0A000', "$_ is refused") for "SELECT pg_drop_replication_slot('kept')", "SELECT pg_replication_slot_advance('kept', '1/0')";
 	ask($direct, "SELECT pg_drop_replication_slot('kept')");
