@@ -69,7 +69,13 @@ sub adapter
 
 sub program { my ($name) = @_; return "$ENV{TESTDIR}/examples/$name"; }
 
-sub output { my ($run) = @_; $run->{handle}->pump_nb if $run->{handle}->pumpable; return $run->{out}; }
+# The program can exit between the two calls, which IPC::Run reports as an error.
+sub output
+{
+	my ($run) = @_;
+	eval { $run->{handle}->pump_nb if $run->{handle}->pumpable; 1 } or $@ =~ /^process ended prematurely/ or die $@;
+	return $run->{out};
+}
 
 # Most recipes run until they are killed.
 sub kill_program
