@@ -22,7 +22,7 @@ part_names() { part_rows | awk '{ print $1 }'; }
 part_command() { part_rows | awk -v name="$1" '$1 == name' | sed -E 's/^(\S+\s+){7}//'; }
 
 # part_field NAME COLUMN
-part_field() { awk -v name="$1" -v column="$2" '$1 == name { print $column }' "$parts_file"; }
+part_field() { part_rows | awk -v name="$1" -v column="$2" '$1 == name { print $column }'; }
 
 gate_parts() { part_rows | awk '$6 == "gate" { print $1 }'; }
 
