@@ -37,6 +37,10 @@ sub new
 	return bless { cluster => $cluster, scripts => { %default_scripts, %scripts }, directory => PostgreSQL::Test::Utils::tempdir() }, $class;
 }
 
+# After each acknowledged operation of that kind, the client calls the function with its name and the output.  It returns whether another
+# session sees the operation as it should.  The wait for that counts as part of the operation's latency.
+sub observe { my ($self, $kind, $function) = @_; $self->{observers}{$kind} = $function; return; }
+
 sub kinds { my ($self) = @_; my @kinds = sort keys %{ $self->{scripts} }; return @kinds; }
 
 # A counter must have advanced by one, plus at most the number of attempts whose outcome is unknown.  A key command of a paused
@@ -62,6 +66,7 @@ sub run_client
 		}
 		my $skipped = $result->{out} - $previous - 1;
 		my $is_right = $skipped >= 0 && ($kind eq 'lock' || $skipped <= @unknown_since);
+		$is_right &&= $self->{observers}{$kind}->($name, $result->{out}) if $self->{observers}{$kind};
 		syswrite $history, sprintf "%s %.3f %.2f\n", $is_right ? 'ok' : "wrong:$name:$previous:$result->{out}", $begun, 1000 * (time - $begun)
 		  or die "could not record an operation: $!";
 		$previous = $result->{out};
