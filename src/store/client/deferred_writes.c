@@ -16,7 +16,6 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "libs/command/outcome.h"
 #include "store/catalog/kv_scan.h"
 #include "store/client/errors.h"
 #include "store/client/deferred_writes.h"
@@ -500,12 +499,6 @@ static void do_operation(const struct operation *operation, ClientResult *result
 
 		client_raise_failed(&failed, REFUSED_COMMAND);
 	}
-	if ((uint64) details->len + sizeof(head) + (done.row.exists ? done.row.value_length : 0) >
-		RESULT_DETAILS_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the results of the command are too large"),
-				 errdetail("The values that it reads exceed %u MB.", RESULT_DETAILS_MAX >> 20),
-				 errhint("Read fewer keys in each call.")));
 	result_encode(head, &done);
 	appendBinaryStringInfo(details, (char *) head, sizeof(head));
 	if (done.row.exists)

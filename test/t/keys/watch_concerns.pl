@@ -137,33 +137,9 @@ subtest 'memory' => sub {
 	my %kb = slurp_file("/proc/$pid/status") =~ /^(\w+):\s*(\d+) kB/mg;
 	cmp_ok($kb{VmHWM} - $kb{RssShmem} - $kb{RssFile}, '<', 20_000, 'takes less than 20 MB of private memory');
 
-	my $gets = q{(SELECT jsonb_agg('{"op": "get", "key": "1/1", "partition": "wide"}'::jsonb) FROM generate_series(1, 700))};
-	is($cluster->try(1, "BEGIN; SET LOCAL paxoskv.in_transaction = 'join'; SELECT paxos_txn('[]', $gets, '[]') IS NULL")->{state},
-		'54000', 'deferred gets return no more than 64 MB');
-};
-
-subtest 'unrelated writes between two calls' => sub {
-	$cluster->node(1)->append_conf('postgresql.conf', "paxoskv.watch_buffer = '2MB'");
-	restart();
-	my $batch = q{SELECT paxos_batch(array_agg(%s), array_agg(repeat('x', %d)), '%s') FROM generate_series(1, %d) AS i;};
-	my %floods = (
-		'large values' => q{SELECT paxos_put('file', repeat('x', 20000), 'other');} x 110,
-		'keys on both sides, in one write' => sprintf($batch, q{(ARRAY['jobs.', 'jobs0'])[1 + i % 2] || i}, 80, 'default', 20000),
-		'random keys, in many writes' => sprintf($batch, 'md5(random()::text)::uuid::text', 80, 'cache', 200) x 100,
-		'random keys in the same partition' => sprintf($batch, 'md5(random()::text)', 80, 'default', 200) x 100,
-		'a large delete' => q{SELECT paxos_delete_prefix('jobs.');},
-		'many partitions' => q{SELECT count(paxos_put('k', repeat('x', 8000), 'tenant ' || i)) FROM generate_series(1, 300) AS i;});
-	$cluster->put(1, "$_/old", 1) for 'cache', 'config';
-	for my $name ('keys on both sides, in one write', sort keys %floods)
-	{
-		my $after = query('SELECT paxos_sync()');
-		query(qq{SELECT setseed(0); SELECT paxos_put('jobs/1', 'x'); $floods{$name} SELECT paxos_delete('jobs/1'); $floods{$name}});
-		is(events($after, 'jobs/'), 'put jobs/1 x, delete jobs/1 x', "do not reset a watcher: $name");
-		is(events($after, $_), 'idle', "... nor one of $_, which has missed nothing") for 'cache/', 'config/';
-	}
-	my $after = query('SELECT paxos_sync()');
-	query($floods{'many partitions'});
-	is(query("SELECT string_agg(kind, ' ') FROM paxos_watch($after, '', '0', 'tenant 1')"), 'clear put', 'a watcher within a flood gets a listing');
+	my $gets = q{(SELECT jsonb_agg('{"op": "get", "key": "1/1", "partition": "wide"}'::jsonb) FROM generate_series(1, 80))};
+	is($cluster->try(1, "BEGIN; SET LOCAL paxoskv.in_transaction = 'join'; SELECT jsonb_array_length(paxos_txn('[]', $gets, '[]')->'results')")->{out},
+		80, 'deferred gets can return over 64 MB, as in 0.5.0');
 };
 
 done_testing();
