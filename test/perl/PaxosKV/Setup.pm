@@ -21,7 +21,7 @@ sub new
 	my ($class, %options) = @_;
 	my $self = $class->SUPER::new(nodes => 0, secret => 0, start => 0, replicate => 0);
 	$self->{join_file} = PostgreSQL::Test::Utils::tempdir() . '/cluster.join';
-	$self->{is_physical} = $options{physical};
+	@$self{qw(is_physical install_path)} = @options{qw(physical install_path)};
 	return $self;
 }
 
@@ -33,7 +33,8 @@ sub plain_server
 {
 	my ($self, $id, @settings) = @_;
 	my $port = $self->{sql_port}{$id} //= PostgreSQL::Test::Cluster::get_free_port();
-	my $node = $self->{node}{$id} = PaxosKV::Node->new("$self->{name}_server${id}_" . ++$self->{servers}{$id}, port => $port);
+	my $node = $self->{node}{$id} = PaxosKV::Node->new("$self->{name}_server${id}_" . ++$self->{servers}{$id}, port => $port,
+		defined $self->{install_path} ? (install_path => $self->{install_path}) : ());
 	$self->{peer_port}{$id} //= PostgreSQL::Test::Cluster::get_free_port();
 	$node->init;
 	PaxosKV::Cluster::write_lines($node->data_dir . '/pg_hba.conf', 'local all all trust');

@@ -30,7 +30,7 @@ my %default_scripts = (
 			"INSERT INTO counters AS c VALUES ('$_[0]', 1) ON CONFLICT (client) DO UPDATE SET n = c.n + 1 RETURNING n", 'COMMIT');
 	});
 
-# The given scripts add to the default ones, or replace them.
+# The given scripts add to the default ones, or replace them.  A cluster of keys passes "table => undef", and grants the privileges itself.
 sub new
 {
 	my ($class, $cluster, %scripts) = @_;
@@ -41,7 +41,7 @@ sub new
 # session sees the operation as it should.  The wait for that counts as part of the operation's latency.
 sub observe { my ($self, $kind, $function) = @_; $self->{observers}{$kind} = $function; return; }
 
-sub kinds { my ($self) = @_; my @kinds = sort keys %{ $self->{scripts} }; return @kinds; }
+sub kinds { my ($self) = @_; my @kinds = grep { $self->{scripts}{$_} } sort keys %{ $self->{scripts} }; return @kinds; }
 
 # A counter must have advanced by one, plus at most the number of attempts whose outcome is unknown.  A key command of a paused
 # node is applied when that resumes, so it stays in doubt for a while after later ones have succeeded.  A transaction does not (M1).
@@ -92,10 +92,9 @@ sub start_client
 	return POSIX::_exit(close($history) && $has_finished ? 0 : 1);
 }
 
-sub start
+sub create_tables
 {
-	my ($self) = @_;
-	my $cluster = $self->{cluster};
+	my ($cluster) = @_;
 	$cluster->query($cluster->primary, 'GRANT paxoskv_writer, paxoskv_locker TO app');
 	$cluster->query($cluster->primary, <<'SQL');
 SET SESSION AUTHORIZATION app;
@@ -104,6 +103,13 @@ INSERT INTO accounts SELECT generate_series(1, 1000), 0;
 CREATE TABLE jobs (id bigserial PRIMARY KEY, client text UNIQUE);
 CREATE TABLE counters (client text PRIMARY KEY, n bigint);
 SQL
+	return;
+}
+
+sub start
+{
+	my ($self) = @_;
+	create_tables($self->{cluster}) if $self->{scripts}{table};
 	$self->{pids} = [ map { ($self->start_client($_, 1), $self->start_client($_, 2)) } $self->kinds ];
 	return;
 }
@@ -153,6 +159,7 @@ sub stop_and_check
 	{
 		is(join(' ', grep { $_ ne 'ok' } map { $_->[0] } $self->operations($kind)), '', "no $kind operation was lost or repeated");
 	}
+	return if !$self->{scripts}{table};
 	return is($self->{cluster}->query($self->{cluster}->primary, 'SELECT sum(balance) FROM accounts'), 0, 'the balances add up');
 }
 
