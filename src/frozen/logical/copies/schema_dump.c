@@ -158,40 +158,69 @@ static const char *operator_path(Script *script, const char *sql)
 }
 
 /*
- * A dump qualifies the operator between two rows with the schema of the first column's, where those of the other columns may not exist.  If
- * the token begins such an operator, this returns its sign, which ends at a parenthesis.
+ * Takes each token in turn, and returns whether it ends a row of several columns.  "groups" has an element for each open parenthesis or
+ * bracket: 0 if that cannot be a row, and otherwise the number of its columns so far.
  */
-static const char *find_row_operator(const char *token)
+static bool ends_row(const char *token, List **groups)
+{
+	int n_columns;
+
+	if (token[0] == '(' || token[0] == '[')
+		*groups = lappend_int(*groups,
+							  token[0] == '(' && token[1] != ' ' && (token[-1] == '(' || token[-1] == 'W'));
+	else if (token[0] == ',' && *groups != NIL && llast_int(*groups) > 0)
+		llast_int(*groups)++;
+	if ((token[0] != ')' && token[0] != ']') || *groups == NIL)
+		return false;
+	n_columns = llast_int(*groups);
+	*groups = list_delete_last(*groups);
+	return n_columns > 1;
+}
+
+/*
+ * A dump qualifies the operator between two rows with the schema of the first column's, where those of the other columns may not exist.  If
+ * the token, which follows a row, begins such an operator, and the path has its schema, this returns its sign, which ends at a parenthesis.
+ */
+static const char *find_row_operator(const char *token, const char *path)
 {
 	const char *end = starts_with(token, "OPERATOR(") ? strchr(token, ')') : NULL;
 	const char *sign = end;
+	const char *schema;
 
 	if (end == NULL || !begins_row(end + 1))
 		return NULL;
 	while (strchr("<=>", sign[-1]) != NULL)
 		sign--;
-	return sign[-1] == '.' && sign < end ? sign : NULL;
+	if (sign[-1] != '.' || sign == end)
+		return NULL;
+	schema = token + strlen("OPERATOR(");
+	return strstr(psprintf(", %s,", path), psprintf(", %.*s,", (int) (sign - 1 - schema), schema)) != NULL
+			   ? sign
+			   : NULL;
 }
 
 /*
  * A schema in the path may have a closer match for a built-in operator, as intarray has for "@>".  The signs of arithmetic and
  * comparison are left alone, because they have other roles in the grammar.
  */
-static char *qualify_operators(const char *sql)
+static char *qualify_operators(const char *sql, const char *path)
 {
 	StringInfo result = makeStringInfo();
 	core_yy_extra_type state;
 	core_yyscan_t scanner = scanner_init(sql, &state, &ScanKeywords, ScanKeywordTokens);
 	core_YYSTYPE value;
 	YYLTYPE location;
+	List *groups = NIL;
+	bool follows_row = false;
 	int start = 0;
 
 	while (core_yylex(&value, &location, scanner) != 0)
 	{
 		const char *token = sql + location;
-		const char *sign = find_row_operator(token);
+		const char *sign = follows_row ? find_row_operator(token, path) : NULL;
 		int length = (int) strspn(token, "+-*/<>=%^~!@#&|`?");
 
+		follows_row = ends_row(token, &groups);
 		if (sign != NULL)
 		{
 			appendBinaryStringInfo(result, sql + start, location - start);
@@ -222,7 +251,7 @@ static List *column_names(ObjectAddress index)
 static DumpStatement *add_sql(Script *script, const char *sql)
 {
 	const char *path = may_imply_equality(sql) || may_compare_rows(sql) ? operator_path(script, sql) : NULL;
-	const char *text = path != NULL && path[0] != '\0' ? qualify_operators(sql) : sql;
+	const char *text = path != NULL && path[0] != '\0' ? qualify_operators(sql, path) : sql;
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
 	DumpStatement *statement = palloc(sizeof(*statement));
 

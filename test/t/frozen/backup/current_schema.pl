@@ -35,6 +35,10 @@ CREATE VIEW compares_rows AS SELECT (1, 'a'::citext) IN (SELECT 1, email FROM em
 CREATE VIEW orders_rows AS SELECT (1, email) >= (1, 'a') AS last, (email, 1) >= ('a', 1) AS first FROM emails;
 CREATE VIEW orders_queries AS SELECT (1, email) >= (SELECT 1, 'a'::citext) AS last, (email, 1) <> ALL (SELECT 'a'::citext, 1) AS first,
 	') OPERATOR(public.>) ROW(' AS literal FROM emails;
+CREATE SCHEMA operators;
+CREATE FUNCTION operators.same(text, text) RETURNS bool IMMUTABLE RETURN lower($1) = lower($2);
+CREATE OPERATOR operators.= (leftarg = text, rightarg = text, function = operators.same);
+CREATE VIEW compares_scalars AS SELECT concat(email, '') OPERATOR(operators.=) (SELECT 'a'::text) AS same FROM emails;
 CREATE VIEW keeps_its_operator AS SELECT nullif('{1,1}'::int[] @> '{NULL}'::int[], true);
 CREATE VIEW needs_both AS SELECT '{1}'::int[] @> '{NULL}'::int[] AS contains, nullif(email, 'a') || ' @> ' AS rest FROM emails;
 CREATE EXTENSION intarray;
@@ -122,6 +126,7 @@ my %expected = (
 	q{SET enable_seqscan = off; SELECT count(*) FROM countries WHERE plain(name) = 'Peru'} => 1,
 	'SELECT count(*) FROM needs_the_key' => 100,
 	'SELECT * FROM ignores_case, respects_case, compares_rows' => '1|0|t',
+	'TABLE compares_scalars' => 't',
 	'SELECT * FROM orders_rows, orders_queries' => 't|t|t|f|) OPERATOR(public.>) ROW(',
 	q{SELECT attnotnull FROM pg_attribute WHERE attrelid = 'nullable'::regclass AND attnum = 1} => 'f',
 	q{SELECT to_regclass('own_index'), tgenabled, polname FROM pg_trigger, pg_policy
