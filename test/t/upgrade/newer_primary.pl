@@ -22,6 +22,14 @@ my $obstacle = 'Its major version of PostgreSQL is too new until a majority of t
 $cluster->comes_to_show($_, obstacle_of(3), $obstacle, "node $_ knows that the upgraded node cannot take over") for 1, 3;
 like($cluster->answer($_, 'SELECT paxos_transfer_primary(3)')->{err}, qr/55000.*\Q$obstacle/s, "node $_ refuses a transfer to it") for 1, 3;
 
+my $rename = "SELECT paxos_sync(); SET paxoskv.new_objects = local; UPDATE pg_class SET relname = 'renamed' WHERE relname = 'v'";
+$cluster->query(1, 'CREATE VIEW v AS SELECT 1');
+$cluster->expect([ $cluster->ids ], 'difference stall snapshot');
+$cluster->query(2, $rename);
+like($cluster->disagreements, qr/public\.(v|renamed)/, 'the nodes still compare which objects exist');
+$cluster->wait_for('the repair', sub { $cluster->try(2, 'TABLE v')->{ok} });
+$cluster->expect_no_more;
+
 $cluster->query(1, 'SELECT paxos_alter_node(3, preference => 5)');
 $cluster->wait_for('node 3 to lead', sub { $cluster->query(3, 'SELECT role FROM paxos_status()') eq 'leader' });
 $cluster->kill(1);

@@ -150,24 +150,33 @@ struct meaning
 	char has_settled_indexes;
 	char objects[24];
 	char indexes[24];
+	char row_operators[2][24]; /* in objects and in indexes; empty in a backup of 0.6.0 */
 };
 
 static bool parse_meaning(const char *summary, struct meaning *meaning)
 {
-	return summary != NULL && sscanf(summary, "0 %15s %c %23s %23s", meaning->format,
-									 &meaning->has_settled_indexes, meaning->objects, meaning->indexes) == 4;
+	return summary != NULL &&
+		   sscanf(summary, "0 %15s %c %23s %23s %*s %*s %*s %*s %*[^ ] %23s %23s", meaning->format,
+				  &meaning->has_settled_indexes, meaning->objects, meaning->indexes,
+				  meaning->row_operators[0], meaning->row_operators[1]) >= 4;
+}
+
+static bool has_same_operators(const char *a, const char *b)
+{
+	return a[0] == '\0' || b[0] == '\0' || strcmp(a, b) == 0;
 }
 
 bool inventory_has_same_meaning(const struct inventory *backup, const struct inventory *restored)
 {
-	struct meaning a;
-	struct meaning b;
+	struct meaning a = {0};
+	struct meaning b = {0};
 
 	if (!parse_meaning(backup->summary, &a) || !parse_meaning(restored->summary, &b) ||
 		strcmp(a.format, b.format) != 0)
 		return true;
-	return strcmp(a.objects, b.objects) == 0 &&
-		   (a.has_settled_indexes == '0' || strcmp(a.indexes, b.indexes) == 0);
+	return strcmp(a.objects, b.objects) == 0 && has_same_operators(a.row_operators[0], b.row_operators[0]) &&
+		   (a.has_settled_indexes == '0' || (strcmp(a.indexes, b.indexes) == 0 &&
+											 has_same_operators(a.row_operators[1], b.row_operators[1])));
 }
 
 void inventory_free(struct inventory *inventory)

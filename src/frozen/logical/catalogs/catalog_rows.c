@@ -285,6 +285,7 @@ typedef struct Leaves
 	List *texts;
 	List *wording;
 	int n_operators; /* that are not built in; one of them can be lost while another use keeps it in the set */
+	StringInfo marks;
 } Leaves;
 
 /* Other types could have OIDs inside, need a lock on a row type, or change in a dump. */
@@ -339,7 +340,8 @@ static bool collect_leaves(Node *node, Leaves *leaves)
 	if (node == NULL || IsA(node, RangeTblEntry))
 		return false;
 	foreach (cell, IsA(node, RowCompareExpr) ? ((RowCompareExpr *) node)->opnos : NIL)
-		(void) collect_leaves((Node *) &(OpExpr){.xpr = {T_OpExpr}, .opno = lfirst_oid(cell)}, leaves);
+		if (lfirst_oid(cell) >= FirstNormalObjectId)
+			appendStringInfoString(leaves->marks, ROW_OPERATOR_MARK);
 	if (IsA(node, PartitionBoundSpec))
 		return collect_leaves((Node *) list_make3(bound->listdatums, bound->lowerdatums, bound->upperdatums),
 							  leaves);
@@ -354,11 +356,11 @@ static bool collect_leaves(Node *node, Leaves *leaves)
 
 static char *expression_text(const CatalogRow *row, Datum tree)
 {
-	Leaves leaves = {.table = oid_in(row, layout_of(row->catalog)->own_table)};
+	Leaves leaves = {.table = oid_in(row, layout_of(row->catalog)->own_table), .marks = makeStringInfo()};
 
 	(void) collect_leaves(stringToNode(TextDatumGetCString(tree)), &leaves);
-	return psprintf("%s %d " WORDING_BEGIN "%s" WORDING_END, join_texts(leaves.texts, true),
-					leaves.n_operators, join_texts(leaves.wording, true));
+	return psprintf("%s %d " WORDING_BEGIN "%s" WORDING_END "%s", join_texts(leaves.texts, true),
+					leaves.n_operators, join_texts(leaves.wording, true), leaves.marks->data);
 }
 
 /* ---------------------------------------------------------------- privileges */

@@ -19,6 +19,11 @@
  */
 #define WORDING_BEGIN "\001"
 #define WORDING_END "\002"
+/*
+ * A row's text has this for each operator in a comparison of rows that is not built in.  The marks are counted instead of being hashed,
+ * so that the hashes stay comparable with those of 0.6.0, and with those in its backups.
+ */
+#define ROW_OPERATOR_MARK "\001\003\002"
 
 typedef struct CatalogRow
 {

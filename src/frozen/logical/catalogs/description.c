@@ -120,6 +120,16 @@ static uint64 hash_without_wording(const char *text)
 	return hash_of(meaning->data);
 }
 
+/* Returns how many it has removed. */
+static uint64 remove_marks(char *text)
+{
+	uint64 n = 0;
+
+	for (; (text = strstr(text, ROW_OPERATOR_MARK)) != NULL; n++)
+		memmove(text, text + strlen(ROW_OPERATOR_MARK), strlen(text) - strlen(ROW_OPERATOR_MARK) + 1);
+	return n;
+}
+
 /* ---------------------------------------------------------------- which objects */
 
 /* A package's script creates these, and another release of the package may do so differently. */
@@ -382,6 +392,7 @@ bool describe_object(Oid catalog, Oid object, Description *description)
 		texts = lappend(texts, describe_hash_key(object));
 	description->name = psprintf("%s %s", named_catalog(catalog)->noun, catalog_object_name(catalog, object));
 	description->text = join_texts(texts, false);
+	description->n_row_operators = remove_marks(description->text);
 	description->hash = hash_of(description->text);
 	description->meaning = hash_without_wording(description->text);
 	description->kind = catalog == AuthIdRelationId ? DESCRIBED_ROLE : DESCRIBED_OBJECT;

@@ -9,7 +9,7 @@
 #include "access/attnum.h"
 
 /* Hashes can only be compared between nodes that have the same format.  Raise the number with any change to descriptions. */
-#define DESCRIPTION_FORMAT "3/" PG_MAJORVERSION
+#define DESCRIPTION_FORMAT "2/" PG_MAJORVERSION
 
 typedef enum DescribedKind
 {
@@ -24,7 +24,8 @@ typedef struct Description
 	char *name; /* such as "constraint public.orders.orders_pkey"; equal across major versions too */
 	char *text; /* for the server log */
 	uint64 hash;
-	uint64 meaning; /* the hash of the text without its wording (catalog_rows.h) */
+	uint64 meaning;         /* the hash of the text without its wording (catalog_rows.h) */
+	uint64 n_row_operators; /* see ROW_OPERATOR_MARK */
 	DescribedKind kind;
 } Description;
 

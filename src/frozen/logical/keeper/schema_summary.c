@@ -53,10 +53,12 @@ static void add_object(const Description *description, void *argument)
 	uint64 hash = has_only_names
 					  ? state_hash_bytes(0, description->name, (uint32) strlen(description->name)).low
 					  : description->hash;
+	uint64 n_operators = has_only_names ? 0 : description->n_row_operators;
 
 	summary->meanings[description->kind] += has_only_names ? hash : description->meaning;
 	summary->hashes[description->kind] += hash;
-	sketch_add(&summary->sketch, description->name, hash);
+	summary->n_row_operators[description->kind] += n_operators;
+	sketch_add(&summary->sketch, description->name, hash + n_operators);
 }
 
 void summary_add_objects(SchemaSummary *summary)
@@ -74,16 +76,20 @@ char *summary_text(const SchemaSummary *summary)
 {
 	Datum bytes =
 		PointerGetDatum(cstring_to_text_with_len((const char *) &summary->sketch, sizeof(summary->sketch)));
-	char *numbers =
+	char *value =
 		psprintf(UINT64_FORMAT " %s %d", summary->slot, summary->format, summary->has_settled_indexes);
 
 	for (int i = 0; i < DESCRIBED_KINDS; i++)
-		numbers = psprintf("%s " UINT64_FORMAT, numbers, summary->meanings[i]);
+		value = psprintf("%s " UINT64_FORMAT, value, summary->meanings[i]);
 	for (int i = 0; i < DESCRIBED_KINDS; i++)
-		numbers = psprintf("%s " UINT64_FORMAT, numbers, summary->hashes[i]);
-	return psprintf(
-		"%s %s", numbers,
+		value = psprintf("%s " UINT64_FORMAT, value, summary->hashes[i]);
+	value = psprintf(
+		"%s %s", value,
 		TextDatumGetCString(DirectFunctionCall2(binary_encode, bytes, CStringGetTextDatum("base64"))));
+	/* To 0.6.0, groups of four digits are more base64, and it ignores what follows the sketch. */
+	for (int i = 0; i < DESCRIBED_KINDS; i++)
+		value = psprintf("%s %020llu", value, (unsigned long long) summary->n_row_operators[i]);
+	return value;
 }
 
 /* Returns NULL if there is no text, or if it is of another slot or in a format that this version does not know. */
@@ -102,9 +108,15 @@ static SchemaSummary *summary_parse(const char *text, uint64 slot)
 		summary->meanings[i] = strtou64(rest, &rest, 10);
 	for (int i = 0; i < DESCRIBED_KINDS; i++)
 		summary->hashes[i] = strtou64(rest, &rest, 10);
-	bytes = DatumGetByteaP(
-		DirectFunctionCall2(binary_decode, CStringGetTextDatum(rest), CStringGetTextDatum("base64")));
+	rest += strspn(rest, " ");
+	bytes = DatumGetByteaP(DirectFunctionCall2(binary_decode,
+											   CStringGetTextDatum(pnstrdup(rest, strcspn(rest, " "))),
+											   CStringGetTextDatum("base64")));
 	memcpy(&summary->sketch, VARDATA(bytes), Min(VARSIZE(bytes) - VARHDRSZ, sizeof(summary->sketch)));
+	rest = strchr(rest, ' ');
+	summary->has_row_operators = rest != NULL;
+	for (int i = 0; i < DESCRIBED_KINDS && rest != NULL; i++)
+		summary->n_row_operators[i] = strtou64(rest, &rest, 10);
 	return summary;
 }
 
@@ -123,6 +135,11 @@ static SchemaDifference compare(const SchemaSummary *a, const SchemaSummary *b, 
 			continue;
 		difference.sum += a->hashes[i] - b->hashes[i];
 		difference.is_certain |= a->meanings[i] != b->meanings[i];
+		if (a->has_row_operators && b->has_row_operators && a->n_row_operators[i] != b->n_row_operators[i])
+		{
+			difference.sum += a->n_row_operators[i] - b->n_row_operators[i];
+			difference.is_certain = true;
+		}
 	}
 	/* A long name may have been cut within a character. */
 	for (int i = 0; i < SKETCH_CELLS; i++)

@@ -17,6 +17,8 @@ typedef struct SchemaSummary
 	uint64 meanings[DESCRIBED_KINDS]; /* sums over the descriptions, like the next */
 	uint64 hashes[DESCRIBED_KINDS];
 	struct set_sketch sketch; /* of all objects, and of the rows of this round's tables */
+	bool has_row_operators;   /* 0.6.0 neither sends nor reads the next field */
+	uint64 n_row_operators[DESCRIBED_KINDS];
 } SchemaSummary;
 
 /* For the checker.  The second and third function need its frozen catalogs. */
