@@ -140,7 +140,11 @@ subtest "another server's backup" => sub {
 	like(rebuild(), qr/^primary: The archive has WAL that the primary has not written/, '... nor if it lies ahead');
 	$cluster->transfer(($cluster->standbys)[0]);
 	$cluster->settle;
-	like(rebuild(), qr/^primary: .*timeline history/, '... nor if the cluster has left its timeline before it');
+	# A recent pgBackRest refuses such a backup itself, once the archive has the new timeline.
+	my $source = rebuild();
+	my $has_refused = grep { slurp_file($cluster->node($_)->logfile) =~ /ERROR: \[058\]: target timeline \d+ forked from backup/ } $cluster->ids;
+	like($source, $has_refused ? qr/^primary: pgBackRest has failed/ : qr/^primary: .*timeline history/,
+		'... nor if the cluster has left its timeline before it');
 	$copy->stop('immediate');
 	$cluster->is_everywhere('SELECT sum(n) FROM fruit', 15, 'all nodes have the rows');
 };
