@@ -12,6 +12,7 @@ plan skip_all => 'there is no server of an older major version: tools/check-majo
 
 my $cluster = PaxosKV::Primary->new(install_path => $trees[0]{path}, conf => "paxoskv.primary_timeout = '3s'\n");
 $cluster->query(1, $_) for 'SELECT paxos_transfer_primary(1)', 'CREATE TABLE t (a int)';
+$cluster->query(1, 'CREATE VIEW v AS SELECT 1');
 $cluster->query(3, 'SELECT paxos_sync()');
 run_pg_upgrade($cluster, 3, @trees[ 0, -1 ], '--link');
 $cluster->start(3);
@@ -23,7 +24,6 @@ $cluster->comes_to_show($_, obstacle_of(3), $obstacle, "node $_ knows that the u
 like($cluster->answer($_, 'SELECT paxos_transfer_primary(3)')->{err}, qr/55000.*\Q$obstacle/s, "node $_ refuses a transfer to it") for 1, 3;
 
 my $rename = "SELECT paxos_sync(); SET paxoskv.new_objects = local; UPDATE pg_class SET relname = 'renamed' WHERE relname = 'v'";
-$cluster->query(1, 'CREATE VIEW v AS SELECT 1');
 $cluster->expect([ $cluster->ids ], 'difference stall snapshot');
 $cluster->query(2, $rename);
 like($cluster->disagreements, qr/public\.(v|renamed)/, 'the nodes still compare which objects exist');
