@@ -147,13 +147,19 @@ static void begin_write(void)
 
 /* ---------------------------------------------------------------- statements */
 
+/* A parallel worker has no ticket, but belongs to the session of its leader. */
+static inline bool may_be_relayed(void)
+{
+	return session_status.ticket != 0 || IsParallelWorker();
+}
+
 /*
  * The client has chosen a server, and would take the primary's files or configuration for that server's.  An application that means the
  * primary can say so only once all nodes know the setting.  A backup with the wrong label is never meant.
  */
 static void check_server_access(const char *what, const char *suffix)
 {
-	uint32 node_id = session_status.ticket != 0 ? pg_atomic_read_u32(&primary_own_backend()->relay_node) : 0;
+	uint32 node_id = may_be_relayed() ? pg_atomic_read_u32(&primary_leader_backend()->relay_node) : 0;
 	bool is_backup = strncmp(what, "pg_backup_", strlen("pg_backup_")) == 0;
 
 	if (node_id == 0 || node_id == (uint32) paxoskv_node_id ||
@@ -339,15 +345,12 @@ static void check_builtin(Oid function)
 						errhint("Connect to the primary, or as a relayed role.")));
 }
 
-/*
- * A function that acts on the server is refused as soon as a query mentions it.  The call itself could happen in a parallel worker,
- * which does not know that its leader is relayed.
- */
+/* PostgreSQL calls this when it prepares an expression, so a function that acts on the server is refused even if no row reaches it. */
 void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
 	if (access != OAT_FUNCTION_EXECUTE)
 		return;
-	if (session_status.ticket != 0 && (builtin_traits(object) & BUILTIN_ACTS_ON_SERVER) != 0)
+	if (may_be_relayed() && (builtin_traits(object) & BUILTIN_ACTS_ON_SERVER) != 0)
 		check_server_access(get_func_name(object), "()");
 	(object >= FirstNormalObjectId ? check_function : check_builtin)(object);
 }

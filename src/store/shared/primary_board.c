@@ -95,6 +95,16 @@ PrimaryBackend *primary_own_backend(void)
 	return &primary_board->backends[compat_my_procno()];
 }
 
+static const PGPROC *session_leader(void)
+{
+	return MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader : MyProc;
+}
+
+PrimaryBackend *primary_leader_backend(void)
+{
+	return &primary_board->backends[session_leader() - ProcGlobal->allProcs];
+}
+
 /* ---------------------------------------------------------------- the term */
 
 TermView primary_read_view(void)
@@ -232,11 +242,9 @@ void primary_note_promotion(void)
 
 bool primary_transaction_precedes_promotion(void)
 {
-	const PGPROC *leader = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader : MyProc;
-
 	pg_read_barrier();
-	return pg_atomic_read_u64(&primary_board->backends[leader - ProcGlobal->allProcs].early_transaction) ==
-		   transaction_of(leader);
+	return pg_atomic_read_u64(&primary_leader_backend()->early_transaction) ==
+		   transaction_of(session_leader());
 }
 
 void primary_set_writing(bool is_writing)

@@ -181,6 +181,8 @@ extern Size primary_board_size(void);
 extern void primary_board_attach(LWLock *lock);
 
 extern PrimaryBackend *primary_own_backend(void);
+/* The same, except that a parallel worker gets the slot of its leader. */
+extern PrimaryBackend *primary_leader_backend(void);
 
 extern TermView primary_read_view(void);
 extern void primary_publish_view(const TermView *view);

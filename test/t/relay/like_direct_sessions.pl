@@ -82,6 +82,10 @@ subtest "one server's files and configuration" => sub {
 	my $parallel = $cluster->wire(3, user => 'boss');
 	ask($parallel, "SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')");
 	is(ask($parallel, "SELECT pg_read_file('$file')"), '0A000', "so is a call that a parallel worker would make, attempt $_") for 1, 2;
+	$cluster->query(1, q{CREATE FUNCTION reload() RETURNS bool PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN RETURN pg_reload_conf(); END'});
+	is(ask($parallel, 'SELECT reload()'), '0A000', 'and a call that only the worker sees');
+	ask($parallel, 'SET paxoskv.relay_server_access = on');
+	is(ask($parallel, 'SELECT reload()'), 't', '... unless the session has allowed it');
 	ask($direct, "SELECT pg_create_physical_replication_slot('kept', true)");
 	is(ask($relayed, $_), '0A000', "$_ is refused") for "SELECT pg_drop_replication_slot('kept')", "SELECT pg_replication_slot_advance('kept', '1/0')";
 	ask($direct, "SELECT pg_drop_replication_slot('kept')");
