@@ -91,6 +91,16 @@ static bool starts_with(const char *text, const char *prefix)
 	") AS o (name, schema, owner, can_lose) WINDOW w AS (PARTITION BY name)) AS o "                          \
 	"JOIN pg_authid AS r ON r.oid = owner WHERE is_ambiguous AND NOT rolsuper UNION SELECT ''"
 
+/*
+ * Returns the comparison operators in the path $1, as a dump spells them, that mean the same without their schema.  That excludes those
+ * whose name and argument types recur in another schema of the path.
+ */
+#define UNIQUE_OPERATORS                                                                                     \
+	"SELECT format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname) "                                 \
+	"FROM (SELECT *, count(*) OVER (PARTITION BY oprname, oprleft, oprright) AS n FROM pg_operator "         \
+	"WHERE oprname ~ '^[<=>]+$' AND strpos(', pg_catalog, ' || $1 || ',', "                                  \
+	"', ' || oprnamespace::regnamespace || ',') > 0) AS o GROUP BY oprnamespace, oprname HAVING max(n) = 1"
+
 static bool may_call_functions(const char *sql)
 {
 	static const char *const inert[] = {
@@ -113,8 +123,15 @@ static bool may_imply_equality(const char *sql)
 /* Whether this text, which follows an operator, can be the right side of a comparison of rows. */
 static bool begins_row(const char *text)
 {
-	return starts_with(text, " ROW(") || starts_with(text, " ( SELECT") ||
-		   starts_with(text, " ANY ( SELECT") || starts_with(text, " ALL ( SELECT");
+	if (starts_with(text, " ROW("))
+		return true;
+	if (starts_with(text, " ANY (") || starts_with(text, " ALL ("))
+		text += strlen(" ANY");
+	if (!starts_with(text, " ("))
+		return false;
+	/* The white space before a subquery differs between views and function bodies. */
+	text += strspn(text, "( \n");
+	return starts_with(text, "SELECT") || starts_with(text, "WITH ") || starts_with(text, "VALUES ");
 }
 
 static bool may_compare_rows(const char *sql)
@@ -179,24 +196,20 @@ static bool ends_row(const char *token, List **groups)
 
 /*
  * A dump qualifies the operator between two rows with the schema of the first column's, where those of the other columns may not exist.  If
- * the token, which follows a row, begins such an operator, and the path has its schema, this returns its sign, which ends at a parenthesis.
+ * the token, which follows a row, begins such an operator, and UNIQUE_OPERATORS has it, this returns its sign, which ends at a parenthesis.
  */
-static const char *find_row_operator(const char *token, const char *path)
+static const char *find_row_operator(const char *token, List *unique_operators)
 {
-	const char *end = starts_with(token, "OPERATOR(") ? strchr(token, ')') : NULL;
-	const char *sign = end;
-	const char *schema;
+	ListCell *cell;
 
-	if (end == NULL || !begins_row(end + 1))
-		return NULL;
-	while (strchr("<=>", sign[-1]) != NULL)
-		sign--;
-	if (sign[-1] != '.' || sign == end)
-		return NULL;
-	schema = token + strlen("OPERATOR(");
-	return strstr(psprintf(", %s,", path), psprintf(", %.*s,", (int) (sign - 1 - schema), schema)) != NULL
-			   ? sign
-			   : NULL;
+	foreach (cell, unique_operators)
+	{
+		const char *name = lfirst(cell);
+
+		if (starts_with(token, name) && begins_row(token + strlen(name)))
+			return token + (strrchr(name, '.') + 1 - name);
+	}
+	return NULL;
 }
 
 /*
@@ -205,6 +218,7 @@ static const char *find_row_operator(const char *token, const char *path)
  */
 static char *qualify_operators(const char *sql, const char *path)
 {
+	List *unique_operators = may_compare_rows(sql) ? catalog_query(UNIQUE_OPERATORS, path) : NIL;
 	StringInfo result = makeStringInfo();
 	core_yy_extra_type state;
 	core_yyscan_t scanner = scanner_init(sql, &state, &ScanKeywords, ScanKeywordTokens);
@@ -217,7 +231,7 @@ static char *qualify_operators(const char *sql, const char *path)
 	while (core_yylex(&value, &location, scanner) != 0)
 	{
 		const char *token = sql + location;
-		const char *sign = follows_row ? find_row_operator(token, path) : NULL;
+		const char *sign = follows_row ? find_row_operator(token, unique_operators) : NULL;
 		int length = (int) strspn(token, "+-*/<>=%^~!@#&|`?");
 
 		follows_row = ends_row(token, &groups);

@@ -35,6 +35,9 @@ CREATE VIEW compares_rows AS SELECT (1, 'a'::citext) IN (SELECT 1, email FROM em
 CREATE VIEW orders_rows AS SELECT (1, email) >= (1, 'a') AS last, (email, 1) >= ('a', 1) AS first FROM emails;
 CREATE VIEW orders_queries AS SELECT (1, email) >= (SELECT 1, 'a'::citext) AS last, (email, 1) <> ALL (SELECT 'a'::citext, 1) AS first,
 	') OPERATOR(public.>) ROW(' AS literal FROM emails;
+CREATE VIEW other_queries AS SELECT (email, 1) IN (VALUES ('a'::citext, 1)) AS listed,
+	(1, email) >= (WITH w AS (SELECT 1, 'a'::citext) TABLE w) AS named FROM emails;
+CREATE FUNCTION orders_argument(email citext) RETURNS bool RETURN (1, email) >= (SELECT 1, 'a'::citext);
 CREATE SCHEMA operators;
 CREATE FUNCTION operators.same(text, text) RETURNS bool IMMUTABLE RETURN lower($1) = lower($2);
 CREATE OPERATOR operators.= (leftarg = text, rightarg = text, function = operators.same);
@@ -111,6 +114,11 @@ CREATE TRIGGER own_trigger BEFORE UPDATE ON options FOR EACH ROW EXECUTE FUNCTIO
 ALTER TABLE options DISABLE TRIGGER own_trigger;
 CREATE FUNCTION revoked(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
 CREATE INDEX ON statuses (revoked(id));
+CREATE SCHEMA caseless;
+CREATE OPERATOR caseless.= (leftarg = text, rightarg = text, function = operators.same);
+CREATE FUNCTION caseless.compare(text, text) RETURNS int IMMUTABLE RETURN bttextcmp(lower($1), lower($2));
+CREATE OPERATOR CLASS caseless.ops FOR TYPE text USING btree AS OPERATOR 3 caseless.=, FUNCTION 1 caseless.compare(text, text);
+CREATE VIEW own_row_operator AS SELECT (email::text, 'B'::text) OPERATOR(caseless.=) (SELECT 'a'::text, 'b'::text) AS same FROM emails;
 REVOKE EXECUTE ON FUNCTION revoked FROM PUBLIC;
 SET paxoskv.new_objects = local;
 CREATE ROLE local_role;
@@ -127,6 +135,8 @@ my %expected = (
 	'SELECT count(*) FROM needs_the_key' => 100,
 	'SELECT * FROM ignores_case, respects_case, compares_rows' => '1|0|t',
 	'TABLE compares_scalars' => 't',
+	"SELECT *, orders_argument('A') FROM other_queries" => 't|t|t',
+	'TABLE own_row_operator' => 't',
 	'SELECT * FROM orders_rows, orders_queries' => 't|t|t|f|) OPERATOR(public.>) ROW(',
 	q{SELECT attnotnull FROM pg_attribute WHERE attrelid = 'nullable'::regclass AND attnum = 1} => 'f',
 	q{SELECT to_regclass('own_index'), tgenabled, polname FROM pg_trigger, pg_policy
