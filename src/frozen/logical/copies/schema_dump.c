@@ -120,6 +120,11 @@ static bool may_imply_equality(const char *sql)
 		   strstr(sql, "CASE ") != NULL || strstr(sql, " USING (") != NULL || strstr(sql, ") IN (") != NULL;
 }
 
+static bool begins_query(const char *text)
+{
+	return starts_with(text, "SELECT") || starts_with(text, "WITH ") || starts_with(text, "VALUES ");
+}
+
 /* Whether this text, which follows an operator, can be the right side of a comparison of rows. */
 static bool begins_row(const char *text)
 {
@@ -127,18 +132,48 @@ static bool begins_row(const char *text)
 		return true;
 	if (starts_with(text, " ANY (") || starts_with(text, " ALL ("))
 		text += strlen(" ANY");
-	if (!starts_with(text, " ("))
-		return false;
 	/* The white space before a subquery differs between views and function bodies. */
-	text += strspn(text, "( \n");
-	return starts_with(text, "SELECT") || starts_with(text, "WITH ") || starts_with(text, "VALUES ");
+	return starts_with(text, " (") && begins_query(text + strspn(text, "( \n"));
 }
 
+/*
+ * Takes each token in turn, and returns whether it ends a row of several columns.  "groups" has an element for each open parenthesis or
+ * bracket: 0 if that cannot be a row, and otherwise the number of its columns so far.
+ */
+static bool ends_row(const char *token, List **groups)
+{
+	int n_columns;
+
+	if (token[0] == '(' || token[0] == '[')
+		*groups = lappend_int(*groups, token[0] == '(' && token[1] != ' ' && !begins_query(token + 1) &&
+										   (token[-1] == '(' || token[-1] == 'W'));
+	else if (token[0] == ',' && *groups != NIL && llast_int(*groups) > 0)
+		llast_int(*groups)++;
+	if ((token[0] != ')' && token[0] != ']') || *groups == NIL)
+		return false;
+	n_columns = llast_int(*groups);
+	*groups = list_delete_last(*groups);
+	return n_columns > 1;
+}
+
+/* A scalar that is compared with a subquery must not count, because each schema in the path can change what other names mean. */
 static bool may_compare_rows(const char *sql)
 {
-	for (const char *sign = sql; (sign = strpbrk(sign, "<=>")) != NULL; sign++)
-		if (begins_row(sign + 1 + (sign[1] == ')')))
+	core_yy_extra_type state;
+	core_yyscan_t scanner = scanner_init(sql, &state, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE location;
+	List *groups = NIL;
+	bool follows_row = false;
+
+	while (core_yylex(&value, &location, scanner) != 0)
+	{
+		const char *token = sql + location;
+
+		if (follows_row && (strspn(token, "<=>") > 0 || starts_with(token, "OPERATOR(")))
 			return true;
+		follows_row = ends_row(token, &groups);
+	}
 	return false;
 }
 
@@ -172,26 +207,6 @@ static const char *operator_path(Script *script, const char *sql)
 		if (is_safe_schema(script, lfirst(cell), sql))
 			appendStringInfo(path, "%s%s", path->len > 0 ? ", " : "", quote_identifier(lfirst(cell)));
 	return path->data;
-}
-
-/*
- * Takes each token in turn, and returns whether it ends a row of several columns.  "groups" has an element for each open parenthesis or
- * bracket: 0 if that cannot be a row, and otherwise the number of its columns so far.
- */
-static bool ends_row(const char *token, List **groups)
-{
-	int n_columns;
-
-	if (token[0] == '(' || token[0] == '[')
-		*groups = lappend_int(*groups,
-							  token[0] == '(' && token[1] != ' ' && (token[-1] == '(' || token[-1] == 'W'));
-	else if (token[0] == ',' && *groups != NIL && llast_int(*groups) > 0)
-		llast_int(*groups)++;
-	if ((token[0] != ')' && token[0] != ']') || *groups == NIL)
-		return false;
-	n_columns = llast_int(*groups);
-	*groups = list_delete_last(*groups);
-	return n_columns > 1;
 }
 
 /*

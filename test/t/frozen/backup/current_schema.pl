@@ -48,6 +48,8 @@ CREATE EXTENSION intarray;
 CREATE TABLE version ();
 SET search_path = '';
 CREATE VIEW public.respects_case AS SELECT count(*) FROM public.emails JOIN (SELECT 'a'::public.citext AS email) AS other USING (email);
+CREATE VIEW public.has_scalar_query AS SELECT count(*) FROM public.emails JOIN (SELECT 'a'::public.citext AS email) AS other USING (email)
+	WHERE emails.email OPERATOR(public.>=) (SELECT 'a'::public.citext);
 CREATE SCHEMA trees CREATE TABLE options ();
 CREATE EXTENSION ltree SCHEMA trees;
 SET search_path = public, trees;
@@ -137,6 +139,7 @@ my %expected = (
 	'TABLE compares_scalars' => 't',
 	"SELECT *, orders_argument('A') FROM other_queries" => 't|t|t',
 	'TABLE own_row_operator' => 't',
+	'TABLE has_scalar_query' => 0,
 	'SELECT * FROM orders_rows, orders_queries' => 't|t|t|f|) OPERATOR(public.>) ROW(',
 	q{SELECT attnotnull FROM pg_attribute WHERE attrelid = 'nullable'::regclass AND attnum = 1} => 'f',
 	q{SELECT to_regclass('own_index'), tgenabled, polname FROM pg_trigger, pg_policy
