@@ -193,7 +193,9 @@ static void on_executor_start(QueryDesc *query, int flags)
 			protect_check_plan(query->plannedstmt);
 		read_set_note_plan(query->plannedstmt);
 	}
+	session_starts_parallel_plan = query->plannedstmt->parallelModeNeeded;
 	start_executor(&(ExecutorCall){engine_hooks, query, .flags = flags});
+	session_starts_parallel_plan = false;
 }
 
 static void run_executor(void *argument)

@@ -72,8 +72,7 @@ static bool is_exempt(const PlannedStmt *plan)
 	ListCell *cell;
 
 	if (is_application || plan == NULL || plan->commandType != CMD_SELECT || plan->hasModifyingCTE ||
-		pg_atomic_read_u32(&primary_own_backend()->routed_pid) == (uint32) MyProcPid ||
-		!has_privs_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
+		primary_is_routed_session() || !has_privs_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
 		return false;
 	foreach (cell, plan->rtable)
 		if (is_users_relation(lfirst_node(RangeTblEntry, cell)->relid))

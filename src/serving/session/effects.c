@@ -45,6 +45,8 @@ static bool expects_commit = false;
 static bool has_ticket = false;
 static bool has_notified = false;
 
+bool session_starts_parallel_plan = false;
+
 void session_begin_counting(uint64 ticket)
 {
 	session_status.ticket = ticket;
@@ -188,12 +190,33 @@ static bool is_unconfined(Oid id, bool must_be_trigger)
 	return unconfined;
 }
 
+/*
+ * A parallel worker cannot write a mark, and its leader does not see which other functions a function calls there.  So the leader assumes
+ * the worst of a volatile one that its plan mentions.
+ */
+static pg_noinline bool may_have_effect_in_worker(Oid id)
+{
+	HeapTuple tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(id));
+	Form_pg_proc function;
+	bool may;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	function = (Form_pg_proc) GETSTRUCT(tuple);
+	may = function->provolatile == PROVOLATILE_VOLATILE && function->proparallel == PROPARALLEL_SAFE &&
+		  !is_in_harmless_library(tuple);
+	ReleaseSysCache(tuple);
+	return may;
+}
+
 bool session_mark_function(Oid function)
 {
 	bool unconfined = function >= FirstNormalObjectId && is_unconfined(function, false);
 
 	has_notified |= function == F_PG_NOTIFY;
-	if (unconfined || (builtin_traits(function) & BUILTIN_HAS_EFFECT) != 0)
+	if (unconfined || (builtin_traits(function) & BUILTIN_HAS_EFFECT) != 0 ||
+		(session_starts_parallel_plan && function >= FirstNormalObjectId &&
+		 may_have_effect_in_worker(function)))
 		session_mark();
 	return unconfined;
 }

@@ -13,6 +13,8 @@
 
 /* The ticket, commits and retired mark are kept here.  Without a ticket, the functions below submit nothing. */
 extern struct session_status session_status;
+/* The executor is preparing the expressions of a plan that may use parallel workers. */
+extern bool session_starts_parallel_plan;
 
 /* At the end of the login.  A login trigger's commits and marks precede the moment from which the relay watches the log. */
 extern void session_begin_counting(uint64 ticket);

@@ -9,6 +9,7 @@
 
 #include <unistd.h>
 
+#include "access/parallel.h"
 #include "catalog/pg_authid.h"
 #include "libpq/pqformat.h"
 #include "storage/ipc.h"
@@ -114,9 +115,10 @@ static TimestampTz current_statement(void)
 		   (int64) Max(linitial_node(PlannedStmt, ActivePortal->stmts)->stmt_location, 0) << 32;
 }
 
-static bool is_routed(void)
+/* A parallel worker is not bound to a term, but runs in that of its leader. */
+static uint64 current_term(void)
 {
-	return pg_atomic_read_u32(&primary_own_backend()->routed_pid) == (uint32) MyProcPid;
+	return IsParallelWorker() ? primary_active_term() : term_of_session();
 }
 
 void process_ids_note_function(Oid function)
@@ -128,8 +130,8 @@ void process_ids_note_function(Oid function)
 		case F_PG_LOCK_STATUS:
 		case F_PG_BLOCKING_PIDS:
 			listing_statement = current_statement();
-			if (is_routed())
-				pg_atomic_write_u64(&primary_board->listing_term, term_of_session());
+			if (primary_is_routed_session())
+				pg_atomic_write_u64(&primary_board->listing_term, current_term());
 			break;
 		case F_PG_BACKEND_PID:
 			own_id_statement = current_statement();
@@ -189,8 +191,8 @@ static bool may_mean_process(int pid)
 	PrimaryBackend *backend = find_process(pid);
 
 	return backend != NULL &&
-		   (pg_atomic_read_u64(&primary_board->listing_term) == term_of_session() || !is_routed() ||
-			has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND) ||
+		   (pg_atomic_read_u64(&primary_board->listing_term) == current_term() ||
+			!primary_is_routed_session() || has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND) ||
 			pg_atomic_read_u32(&backend->relay_node) == 0 || was_told(backend, (uint32) pid));
 }
 
@@ -200,7 +202,7 @@ static bool may_mean_ended_session(int target)
 	PrimaryBackend *backend = find_process(target);
 	uint64 left_ms = backend != NULL ? pg_atomic_read_u64(&backend->namesake_left_ms) : 0;
 
-	return left_ms != 0 && pg_atomic_read_u32(&backend->pid) != 0 && is_routed() &&
+	return left_ms != 0 && pg_atomic_read_u32(&backend->pid) != 0 && primary_is_routed_session() &&
 		   boot_clock_ms() < left_ms + NAMESAKE_MS;
 }
 
@@ -222,7 +224,8 @@ static bool find_target(int *target)
 	if (pid <= 0 || primary_active_term() == 0 || (pid == MyProcPid && own_id_statement == statement) ||
 		(listing_statement == statement && BackendPidGetProc(pid) != NULL))
 		return true;
-	while (are_sessions_arriving() && (is_routed() || (find_sessions(pid) == NIL && !may_mean_process(pid))))
+	while (are_sessions_arriving() &&
+		   (primary_is_routed_session() || (find_sessions(pid) == NIL && !may_mean_process(pid))))
 		term_sleep(ARRIVAL_POLL_MS);
 	sessions = find_sessions(pid);
 	if (sessions == NIL && find_process(pid) != NULL && !may_mean_process(pid))

@@ -160,6 +160,11 @@ void primary_note_routed_session(void)
 	pg_atomic_write_u32(&primary_own_backend()->routed_pid, (uint32) MyProcPid);
 }
 
+bool primary_is_routed_session(void)
+{
+	return pg_atomic_read_u32(&primary_leader_backend()->routed_pid) == (uint32) session_leader()->pid;
+}
+
 struct term_lease *primary_lock_lease(void)
 {
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);

@@ -195,6 +195,7 @@ extern void primary_follow_term(bool follows);
 extern void primary_wake_followers(void);
 /* M34: until it exits, this process runs or relays a session that belongs on the primary. */
 extern void primary_note_routed_session(void);
+extern bool primary_is_routed_session(void);
 
 /* Gives exclusive access to the lease, which is ended first if its term has been.  Only the keeper begins one. */
 extern struct term_lease *primary_lock_lease(void);

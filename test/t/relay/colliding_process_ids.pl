@@ -91,6 +91,8 @@ is(terminate(4000, session(2, 4000, 4100), map { session(@$_, user => 'other') }
 	't ended alive alive', "... as are another role's sessions");
 is(terminate(5000, session(2, 5000, 5000)), 't ended', 'a session does not collide with its own backend');
 is(terminate(5500, session(3, 5700, 5500)), 'f alive', 'the ID of a session that has gone hits nobody');
+my $use_workers = "SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')";
+is(outcomes("$use_workers; SELECT pg_terminate_backend(5800, 100000)", session(3, 5900, 5800)), 'on, f alive', '... even from a parallel worker');
 
 my @pair = (session(2, 6000, 6100), session(3, 6200, 6000));
 my $name = ask($pair[1], 'SHOW application_name');

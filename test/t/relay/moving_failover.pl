@@ -32,6 +32,7 @@ $cluster->change(qq{
 	CREATE FOREIGN TABLE outside PARTITION OF routed DEFAULT SERVER elsewhere;
 	CREATE PROCEDURE twice(n int) LANGUAGE plpgsql
 		AS 'BEGIN INSERT INTO t VALUES (n); COMMIT; PERFORM stall(1); INSERT INTO t VALUES (n); END';
+	CREATE FUNCTION reset_stats() RETURNS void PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN PERFORM pg_stat_reset(); END';
 	CREATE TABLE deferring (n int);
 	CREATE FUNCTION run_prepared() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN EXECUTE ''EXECUTE p''; RETURN NULL; END';
 	CREATE CONSTRAINT TRIGGER late AFTER INSERT ON deferring INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION run_prepared()});
@@ -100,6 +101,7 @@ my @running = (
 	'half a reply' => { stalled => statement($insert) . message('H', '') . statement('SELECT stall(1)') . sync(), answer => qr/^ended .*already been sent/ },
 	map { ($_ => { @boss, stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } LOGICAL ? 'INSERT INTO own.t VALUES (1)' : (),
 	'SELECT pg_stat_reset()',
+	"SELECT set_config(name, 'on', true) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query'); SELECT reset_stats()",
 	"SELECT pg_logical_emit_message(false, 'jobs', '')",
 	'NOTIFY jobs',
 	"SELECT pg_notify('jobs', '')",
