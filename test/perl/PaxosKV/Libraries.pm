@@ -216,6 +216,8 @@ sub frozen_node
 	my $stranger = PaxosKV::Cluster->new(nodes => 1);
 	prepare($stranger, 1);
 	$stranger->put(1, 'place/there', 1);
+	# On a busy machine, a slow first login would send a cache to this cluster too early.
+	$stranger->stop(1);
 	my $head = head();
 	my ($frozen) = others($head);
 	$cluster->query($head, "SELECT paxos_put('place/here', 1) FROM generate_series(1, 50)");
@@ -228,6 +230,7 @@ sub frozen_node
 	await(qr/^granted/, @stranded, @movers, @services);
 	await(qr/^current 1$/, @watchers);
 	each_is([ await(qr/./, @caches) ], 'keys place/here=1', 'a cache is complete when it is ready');
+	$stranger->start(1);
 	my @heirs = start('heir', 'elect', 'one/<N>', [ map { url($_) } others($frozen) ]);
 	sleep 7;
 	each_is([ last_said(@stranded) ], qr/^granted/, 'a leader outlasts its TTL');
