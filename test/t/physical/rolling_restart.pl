@@ -46,6 +46,21 @@ for my $connections (120, 30)
 	is($said =~ /with the lower settings/ ? 'lower' : 'higher', $connections == 30 ? 'lower' : 'higher', '... in the right way');
 }
 
+{
+	# The command knows only the primary.  This rule takes effect at its restart, and makes that seem slow.
+	$primary = $cluster->settle;
+	my $node = $cluster->node($primary);
+	my $file = $node->data_dir . '/pg_hba.conf';
+	my $offset = -s $node->logfile;
+	system('sed', '-i', '1i local postgres all reject', $file) == 0 or die 'sed failed';
+	my $run = PaxosKV::Ctl->new($cluster, $primary)->start(qw(-d postgres restart --all));
+	$node->wait_for_log(qr/pg_hba.conf rejects connection/, $offset);
+	sleep 3;
+	system('sed', '-i', '/^local postgres all reject/d', $file) == 0 or die 'sed failed';
+	$node->reload;
+	like(join(' ', PaxosKV::Ctl::finish($run)), qr/^0 All nodes run/, 'a former primary may take its time to answer again');
+}
+
 $primary = $cluster->settle;
 my @sessions = map { PaxosKV::Wire->new($cluster->node($_), user => 'app', database => 'shop') } $cluster->standbys;
 $_->ask(query(q{SET work_mem = '3MB'})) for @sessions;

@@ -17,7 +17,7 @@
 #define RENEW_MS 5000
 
 static int64_t renew_at;
-static bool has_moved_primary;
+static bool has_begun_switchover;
 
 /* A node is ready if it would count in an election and in a commit.  The primary or leader comes last. */
 static const char nodes[] =
@@ -35,7 +35,7 @@ static const char nodes[] =
 static bool try_lock(struct setup *setup, bool may_fail)
 {
 	struct connection *primary = shared_try_writable(setup);
-	bool is_held = primary != NULL ? shared_lock(primary, true, may_fail) : has_moved_primary;
+	bool is_held = primary != NULL ? shared_lock(primary, true, may_fail) : has_begun_switchover;
 
 	connection_pin(&setup->local, -1);
 	if (is_held)
@@ -110,14 +110,20 @@ static const char *start_time(struct setup *setup, const char *id)
 					 id);
 }
 
-static void await_return(struct setup *setup, const char *id, const char *started_at)
+static void await_node(struct setup *setup, const char *id, const char *text, const char *first,
+					   const char *second)
 {
-	if (await_row(setup,
-				  "SELECT FROM nodes WHERE node_id = $1::int AND started_at <> $2::timestamptz AND is_ready",
-				  id, started_at, now_ms() + RETURN_MS) == NULL)
+	if (await_row(setup, text, first, second, now_ms() + RETURN_MS) == NULL)
 		setup_fail(
 			"node %s has not come back\nHINT:  See its server log. The remaining nodes were not restarted.",
 			id);
+}
+
+static void await_return(struct setup *setup, const char *id, const char *started_at)
+{
+	await_node(setup, id,
+			   "SELECT FROM nodes WHERE node_id = $1::int AND started_at <> $2::timestamptz AND is_ready", id,
+			   started_at);
 }
 
 /* If the node no longer has that start time, another run of this command has restarted it, and this one only waits. */
@@ -180,13 +186,15 @@ static void switch_over(struct setup *setup, const char *primary, const char *st
 	await_turn(setup, primary);
 	remark("moving the primary from node %s to node %s", primary, id);
 	setup_note_change();
+	has_begun_switchover = true;
 	for (int64_t until = now_ms() + OTHERS_MS; now_ms() < until; await_turn(setup, primary))
 	{
 		(void) sql_try(&setup->local, "SELECT @paxos_transfer_primary($1::int)", id);
+		/* This command may know no other node than the former primary, whose restart can take long. */
+		await_node(setup, primary, "SELECT FROM nodes", NULL, NULL);
 		if (await_row(setup, "SELECT FROM nodes WHERE is_last AND node_id <> $1::int", primary, NULL,
 					  now_ms() + 2000) != NULL)
 		{
-			has_moved_primary = true;
 			await_return(setup, primary, started_at);
 			return;
 		}
@@ -214,7 +222,7 @@ static bool begin(struct setup *setup)
 	enum exit_status status;
 
 	renew_at = INT64_MAX;
-	has_moved_primary = false;
+	has_begun_switchover = false;
 	(void) ask_nodes(setup, "SELECT node_id FROM nodes WHERE is_last AND is_ready", NULL);
 	(void) shared_connect_for_change(setup);
 	/* Another run also causes errors, but not for long. */
