@@ -156,6 +156,15 @@ static bool ends_row(const char *token, List **groups)
 	return n_columns > 1;
 }
 
+/* Whether the token begins a comparison operator whose right side can be a row. */
+static bool precedes_row(const char *token)
+{
+	const char *end = starts_with(token, "OPERATOR(") ? strstr(token, ") ") : NULL;
+
+	end = end != NULL ? end + 1 : token + strspn(token, "<=>");
+	return end > token && begins_row(end);
+}
+
 /* A scalar that is compared with a subquery must not count, because each schema in the path can change what other names mean. */
 static bool may_compare_rows(const char *sql)
 {
@@ -170,7 +179,7 @@ static bool may_compare_rows(const char *sql)
 	{
 		const char *token = sql + location;
 
-		if (follows_row && (strspn(token, "<=>") > 0 || starts_with(token, "OPERATOR(")))
+		if (follows_row && precedes_row(token))
 			return true;
 		follows_row = ends_row(token, &groups);
 	}

@@ -48,8 +48,9 @@ CREATE EXTENSION intarray;
 CREATE TABLE version ();
 SET search_path = '';
 CREATE VIEW public.respects_case AS SELECT count(*) FROM public.emails JOIN (SELECT 'a'::public.citext AS email) AS other USING (email);
+CREATE TYPE public.pair AS (a int, b int);
 CREATE VIEW public.has_scalar_query AS SELECT count(*) FROM public.emails JOIN (SELECT 'a'::public.citext AS email) AS other USING (email)
-	WHERE emails.email OPERATOR(public.>=) (SELECT 'a'::public.citext);
+	WHERE emails.email OPERATOR(public.>=) (SELECT 'a'::public.citext) AND ROW(1, 2) <> '(1,3)'::public.pair;
 CREATE SCHEMA trees CREATE TABLE options ();
 CREATE EXTENSION ltree SCHEMA trees;
 SET search_path = public, trees;
