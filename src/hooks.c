@@ -181,6 +181,23 @@ static void start_executor(void *argument)
 	next_executor_start(call->query, call->flags);
 }
 
+/* Partition pruning can run other queries meanwhile. */
+static pg_noinline void start_parallel_plan(QueryDesc *query, int flags)
+{
+	bool is_nested = session_starts_parallel_plan;
+
+	session_starts_parallel_plan = true;
+	PG_TRY();
+	{
+		start_executor(&(ExecutorCall){engine_hooks, query, .flags = flags});
+	}
+	PG_FINALLY();
+	{
+		session_starts_parallel_plan = is_nested;
+	}
+	PG_END_TRY();
+}
+
 static void on_executor_start(QueryDesc *query, int flags)
 {
 	if (doomed_reason != NULL)
@@ -193,9 +210,10 @@ static void on_executor_start(QueryDesc *query, int flags)
 			protect_check_plan(query->plannedstmt);
 		read_set_note_plan(query->plannedstmt);
 	}
-	session_starts_parallel_plan = query->plannedstmt->parallelModeNeeded;
-	start_executor(&(ExecutorCall){engine_hooks, query, .flags = flags});
-	session_starts_parallel_plan = false;
+	if (query->plannedstmt->parallelModeNeeded && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
+		start_parallel_plan(query, flags);
+	else
+		start_executor(&(ExecutorCall){engine_hooks, query, .flags = flags});
 }
 
 static void run_executor(void *argument)

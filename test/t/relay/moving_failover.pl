@@ -15,6 +15,7 @@ my @lives = (after => [ 'SELECT 1' => 1 ]);
 my @in_transaction = (before => ["BEGIN; $insert"]);
 my @boss = (login => { user => 'boss' });
 my $marked = qr/^ended 08006: .*effect outside the replicated tables/;
+my $use_workers = "SELECT set_config(name, 'on', true) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')";
 my $reply_lost = qr/^ended 08006: .*its reply was lost/;
 
 my $outside = PaxosKV::Node->new('outside');
@@ -33,6 +34,10 @@ $cluster->change(qq{
 	CREATE PROCEDURE twice(n int) LANGUAGE plpgsql
 		AS 'BEGIN INSERT INTO t VALUES (n); COMMIT; PERFORM stall(1); INSERT INTO t VALUES (n); END';
 	CREATE FUNCTION reset_stats() RETURNS void PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN PERFORM pg_stat_reset(); END';
+	CREATE FUNCTION one() RETURNS int STABLE PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT 1); END';
+	CREATE TABLE pruned (n int) PARTITION BY LIST (n);
+	CREATE TABLE pruned_1 PARTITION OF pruned FOR VALUES IN (1); CREATE TABLE pruned_2 PARTITION OF pruned FOR VALUES IN (2);
+	INSERT INTO pruned VALUES (1);
 	CREATE TABLE deferring (n int);
 	CREATE FUNCTION run_prepared() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN EXECUTE ''EXECUTE p''; RETURN NULL; END';
 	CREATE CONSTRAINT TRIGGER late AFTER INSERT ON deferring INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION run_prepared()});
@@ -101,7 +106,8 @@ my @running = (
 	'half a reply' => { stalled => statement($insert) . message('H', '') . statement('SELECT stall(1)') . sync(), answer => qr/^ended .*already been sent/ },
 	map { ($_ => { @boss, stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } LOGICAL ? 'INSERT INTO own.t VALUES (1)' : (),
 	'SELECT pg_stat_reset()',
-	"SELECT set_config(name, 'on', true) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query'); SELECT reset_stats()",
+	"$use_workers; SELECT reset_stats()",
+	"$use_workers; SELECT reset_stats() FROM pruned WHERE n = one()",
 	"SELECT pg_logical_emit_message(false, 'jobs', '')",
 	'NOTIFY jobs',
 	"SELECT pg_notify('jobs', '')",
