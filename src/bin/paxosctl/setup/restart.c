@@ -163,6 +163,25 @@ static void restart_each(struct setup *setup, const char *condition)
 		restart_node(setup, id, next_item(&ids, ','), false);
 }
 
+/* This command may know no other node than the former primary, so the time of its restart does not count against the deadline. */
+static bool move_primary(struct setup *setup, const char *primary, const char *successor)
+{
+	for (int64_t until = now_ms() + OTHERS_MS;; await_turn(setup, primary))
+	{
+		int64_t ordered_at;
+
+		(void) sql_try(&setup->local, "SELECT @paxos_transfer_primary($1::int)", successor);
+		ordered_at = now_ms();
+		await_node(setup, primary, "SELECT FROM nodes", NULL, NULL);
+		until += now_ms() - ordered_at;
+		if (await_row(setup, "SELECT FROM nodes WHERE is_last AND node_id <> $1::int", primary, NULL,
+					  now_ms() + 2000) != NULL)
+			return true;
+		if (now_ms() >= until)
+			return false;
+	}
+}
+
 /*
  * A former primary restarts by itself.  A standby cannot lower max_connections and its like below the primary's values, unless it accepts no
  * connections.  So the successor restarts that way, and the others can follow once it has been promoted.
@@ -187,18 +206,12 @@ static void switch_over(struct setup *setup, const char *primary, const char *st
 	remark("moving the primary from node %s to node %s", primary, id);
 	setup_note_change();
 	has_begun_switchover = true;
-	for (int64_t until = now_ms() + OTHERS_MS; now_ms() < until; await_turn(setup, primary))
+	if (move_primary(setup, primary, id))
 	{
-		(void) sql_try(&setup->local, "SELECT @paxos_transfer_primary($1::int)", id);
-		/* This command may know no other node than the former primary, whose restart can take long. */
-		await_node(setup, primary, "SELECT FROM nodes", NULL, NULL);
-		if (await_row(setup, "SELECT FROM nodes WHERE is_last AND node_id <> $1::int", primary, NULL,
-					  now_ms() + 2000) != NULL)
-		{
-			await_return(setup, primary, started_at);
-			return;
-		}
+		await_return(setup, primary, started_at);
+		return;
 	}
+	has_begun_switchover = false;
 	if (lowers)
 		restart_node(setup, id, start_time(setup, id), false);
 	setup_fail("could not move the primary to node %s\nHINT:  \"paxosctl transfer-primary %s\" shows why.",
