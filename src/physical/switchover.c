@@ -376,14 +376,16 @@ pg_noreturn static void report_failure(uint32 node_id, const struct control *con
 	if (obstacle == NULL && blocker != 0)
 		obstacle = psprintf("Process %u on node %d did not finish its transaction in time.", blocker,
 							paxoskv_node_id);
-	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					errmsg("node %u did not become the primary", node_id),
-					is_unchanged
-						? errdetail("%s The primary and its sessions are unchanged.",
-									obstacle != NULL ? obstacle : "Open transactions did not finish in time.")
-						: errdetail("Node %u has taken over instead.", control->primary_id),
-					errhint("Look for long transactions in pg_stat_activity on the primary, or increase "
-							"paxoskv.commit_timeout in this session.")));
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+		 errmsg("node %u did not become the primary", node_id),
+		 is_unchanged ? errdetail("%s The primary and its sessions are unchanged.",
+								  obstacle != NULL ? obstacle : "Open transactions did not finish in time.")
+					  : errdetail("Node %u has taken over instead.", control->primary_id),
+		 is_unchanged ? errhint("Look for long transactions in pg_stat_activity on the primary, or increase "
+								"paxoskv.commit_timeout in this session.")
+					  : errhint("Repeat the transfer when node %u is streaming again.", node_id)));
 }
 
 uint64 switchover_request(uint32 node_id)

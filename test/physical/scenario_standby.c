@@ -163,7 +163,7 @@ static void start_after_transfer(uint32_t successor, uint32_t flags)
 	end_term(flags);
 }
 
-/* U23: the successor gets a head start, and a longer one while it may be receiving the shutdown checkpoint. */
+/* U23: the successor gets a head start, and a longer one after a shutdown, unless its vote shows that it cannot win. */
 static void successor_first(void)
 {
 	start_after_transfer(3, REPORT_SHUTS_DOWN);
@@ -177,6 +177,9 @@ static void successor_first(void)
 	EXPECT(claim_delay_ms() == 1000);
 	start_after_transfer(3, REPORT_SHUTS_DOWN);
 	vote(3, CANDIDACY, END_LSN);
+	EXPECT(claim_delay_ms() == 1000 + TIMEOUT_MS);
+	start_after_transfer(3, REPORT_SHUTS_DOWN);
+	vote(3, CANDIDACY, END_LSN - 1);
 	EXPECT(claim_delay_ms() == 1000);
 }
 

@@ -680,13 +680,16 @@ static bool awaits_rival(const struct turn *t)
 	return false;
 }
 
-/* With five voters, the others could win without it. */
-static bool is_successor_receiving(const struct turn *t)
+/*
+ * The successor votes only after it has received the shutdown checkpoint.  With five voters, the others could win without it, so they wait
+ * for its claim too.  If they waited only for its vote, a slow shutdown would leave it no head start.
+ */
+static bool awaits_successor(const struct turn *t)
 {
 	int place = control_place(t->control, t->control->transfer.successor);
 
 	return t->control->former_shuts_down && place >= 0 && (t->facts->live >> place & 1) != 0 &&
-		   t->control->nodes[place].voted_term != t->control->term;
+		   (t->control->nodes[place].voted_term != t->control->term || control_can_win(t->control, place));
 }
 
 static bool should_claim(const struct turn *t)
@@ -702,7 +705,7 @@ static bool should_claim(const struct turn *t)
 		delay_ms += 2 * (uint64_t) t->facts->timeout_ms;
 	/* A successor that has only just started may not seem live from here, although it has caught up with the primary. */
 	if (successor != 0 && successor != t->facts->node_id)
-		delay_ms += SUCCESSOR_GRACE_MS + (is_successor_receiving(t) ? t->facts->timeout_ms : 0);
+		delay_ms += SUCCESSOR_GRACE_MS + (awaits_successor(t) ? t->facts->timeout_ms : 0);
 	else if (awaits_rival(t))
 		delay_ms += VOTE_GRACE_MS;
 	/* U37: a node whose replay has kept the election waiting is likely to be a slow primary too, so the others go first. */
