@@ -205,22 +205,21 @@ static bool is_safe_schema(Script *script, const char *schema, const char *sql)
 }
 
 /* If a schema has to be left out, the definition fails or gets another operator.  The receiver's comparison detects the latter (M51). */
-static const char *operator_path(Script *script, const char *sql)
+static const char *operator_path(Script *script, const char *sql, bool compares_rows)
 {
 	const char *object = psprintf("{%u,%u}", script->object.classId, script->object.objectId);
 	StringInfo path = makeStringInfo();
 	ListCell *cell;
 
-	foreach (cell,
-			 catalog_query(psprintf(OPERATOR_SCHEMAS, may_compare_rows(sql) ? "^[<=>]+$" : "^=$"), object))
+	foreach (cell, catalog_query(psprintf(OPERATOR_SCHEMAS, compares_rows ? "^[<=>]+$" : "^=$"), object))
 		if (is_safe_schema(script, lfirst(cell), sql))
 			appendStringInfo(path, "%s%s", path->len > 0 ? ", " : "", quote_identifier(lfirst(cell)));
 	return path->data;
 }
 
 /*
- * A dump qualifies the operator between two rows with the schema of the first column's, where those of the other columns may not exist.  If
- * the token, which follows a row, begins such an operator, and UNIQUE_OPERATORS has it, this returns its sign, which ends at a parenthesis.
+ * A dump writes the operator between two rows as OPERATOR(schema.sign), with the schema of the first column's operator.  The other columns'
+ * operators may be elsewhere, so the schema has to go.  Given the token after a row, this returns a pointer to the sign if that is safe.
  */
 static const char *find_row_operator(const char *token, List *unique_operators)
 {
@@ -240,9 +239,9 @@ static const char *find_row_operator(const char *token, List *unique_operators)
  * A schema in the path may have a closer match for a built-in operator, as intarray has for "@>".  The signs of arithmetic and
  * comparison are left alone, because they have other roles in the grammar.
  */
-static char *qualify_operators(const char *sql, const char *path)
+static char *qualify_operators(const char *sql, const char *path, bool compares_rows)
 {
-	List *unique_operators = may_compare_rows(sql) ? catalog_query(UNIQUE_OPERATORS, path) : NIL;
+	List *unique_operators = compares_rows ? catalog_query(UNIQUE_OPERATORS, path) : NIL;
 	StringInfo result = makeStringInfo();
 	core_yy_extra_type state;
 	core_yyscan_t scanner = scanner_init(sql, &state, &ScanKeywords, ScanKeywordTokens);
@@ -288,8 +287,10 @@ static List *column_names(ObjectAddress index)
 
 static DumpStatement *add_sql(Script *script, const char *sql)
 {
-	const char *path = may_imply_equality(sql) || may_compare_rows(sql) ? operator_path(script, sql) : NULL;
-	const char *text = path != NULL && path[0] != '\0' ? qualify_operators(sql, path) : sql;
+	bool compares_rows = may_compare_rows(sql);
+	const char *path =
+		compares_rows || may_imply_equality(sql) ? operator_path(script, sql, compares_rows) : NULL;
+	const char *text = path != NULL && path[0] != '\0' ? qualify_operators(sql, path, compares_rows) : sql;
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
 	DumpStatement *statement = palloc(sizeof(*statement));
 
