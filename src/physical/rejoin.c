@@ -243,13 +243,17 @@ static void stage_data(ControlFileData *file, List *tablespaces)
 	update_controlfile(STAGE, file, true);
 }
 
-/* U18: until its first checkpoint, the primary's pg_control names the timeline that it has left. */
+/*
+ * U18: until its first checkpoint, the primary's pg_control has a restartpoint on the timeline that it has left.  Version 15's pg_rewind would
+ * take that for the current timeline.  In all versions, replay would start there if it precedes the last common checkpoint.  No slot keeps
+ * that older WAL (U19), so a checkpoint during the rewind would remove it, and the node would have to clone.
+ */
 static bool is_source_ready(const struct control *control)
 {
 	List *values;
 
 	return tunnel_query(control, "SELECT timeline_id FROM pg_control_checkpoint()", &values) &&
-		   (!COMPAT_REWIND_GOES_BY_CHECKPOINT || strtoul(linitial(values), NULL, 10) == control->term ||
+		   (strtoul(linitial(values), NULL, 10) == control->term ||
 			tunnel_query(control, "CHECKPOINT", &values));
 }
 
