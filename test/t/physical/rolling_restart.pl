@@ -47,7 +47,8 @@ for my $connections (120, 30)
 }
 
 {
-	# The command knows only the primary.  This rule takes effect at its restart, and makes that seem slow.
+	# The command knows only the primary.  This rule takes effect at its restart, and makes that seem to take longer than the 30 s
+	# for which the command waits for the other nodes.
 	$primary = $cluster->settle;
 	my $node = $cluster->node($primary);
 	my $file = $node->data_dir . '/pg_hba.conf';
@@ -55,7 +56,7 @@ for my $connections (120, 30)
 	system('sed', '-i', '1i local postgres all reject', $file) == 0 or die 'sed failed';
 	my $run = PaxosKV::Ctl->new($cluster, $primary)->start(qw(-d postgres restart --all));
 	$node->wait_for_log(qr/pg_hba.conf rejects connection/, $offset);
-	sleep 3;
+	sleep 40;
 	system('sed', '-i', '/^local postgres all reject/d', $file) == 0 or die 'sed failed';
 	$node->reload;
 	like(join(' ', PaxosKV::Ctl::finish($run)), qr/^0 All nodes run/, 'a former primary may take its time to answer again');

@@ -410,7 +410,8 @@ static enum exit_status join(struct setup *setup)
 	if ((is_physical = sql_is_physical(&setup->member)))
 	{
 		check_majority(setup);
-		standby_connect_to_primary(setup, &setup->member, connection_setting(&setup->member, "password"));
+		(void) standby_connect_to_primary(setup, &setup->member,
+										  connection_setting(&setup->member, "password"), false);
 	}
 	else if (setup->arguments->option[OPTION_DISCARD_OLD] != NULL)
 		setup_fail("--discard-old is only for a cluster in physical mode");

@@ -154,7 +154,7 @@ static void remove_self(struct setup *setup, const struct departure *departure)
 			setup_fail(
 				"paxosctl has no login for the primary\nHINT:  First call paxos_remove_node(%s) there.",
 				departure->id);
-		standby_connect_to_primary(setup, &setup->local, next_item(&file, '\n'));
+		(void) standby_connect_to_primary(setup, &setup->local, next_item(&file, '\n'), false);
 		node = setup->member.n_nodes > 0 ? &setup->member : node;
 	}
 	if (sql_try(node, call, departure->id) == NULL && node->server != NULL &&

@@ -171,6 +171,8 @@ static bool move_primary(struct setup *setup, const char *primary, const char *s
 		int64_t ordered_at;
 
 		(void) sql_try(&setup->local, "SELECT @paxos_transfer_primary($1::int)", successor);
+		/* That session outlasts the shutdown for a moment, so its answer would not show that the node is back. */
+		connection_leave(&setup->local, NULL);
 		ordered_at = now_ms();
 		await_node(setup, primary, "SELECT FROM nodes", NULL, NULL);
 		until += now_ms() - ordered_at;

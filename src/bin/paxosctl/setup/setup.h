@@ -339,8 +339,9 @@ void rules_plan_leaving(struct setup *setup);
 void rules_warn_about_order(struct setup *setup, const char *database);
 
 /* standby.c */
-/* Unless that node is the primary itself, connects setup->member to the one that it follows. */
-void standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password);
+/* Unless that node is the primary itself, connects setup->member to the one that it follows.  Returns false after a failure that may_fail allows. */
+bool standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password,
+								bool may_fail);
 /* Returns this server's node ID if the cluster has admitted it, or "". */
 const char *standby_find_membership(struct setup *setup, const struct node_spec *node);
 /* Fails unless the server may lose its data. */

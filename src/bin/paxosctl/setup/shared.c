@@ -46,7 +46,7 @@ struct connection *shared_connect(struct setup *setup)
 }
 
 /* A standby that "join" has set up has the administrator's password, so the command works on any node's own socket too. */
-struct connection *shared_try_writable(struct setup *setup)
+static struct connection *find_writable(struct setup *setup, bool may_fail)
 {
 	struct connection *any = &setup->local;
 	const char *password = NULL;
@@ -58,11 +58,17 @@ struct connection *shared_try_writable(struct setup *setup)
 			return any;
 	}
 	connection_pin(any, -1);
-	password = next_item(&(const char *){sql_value(any, READ_CREDENTIAL, "password")}, '\n');
-	if (password == NULL)
+	password = may_fail ? first_value(sql_try(any, READ_CREDENTIAL, "password"))
+						: sql_value(any, READ_CREDENTIAL, "password");
+	password = next_item(&(const char *){password}, '\n');
+	if (password == NULL || !standby_connect_to_primary(setup, any, password, may_fail))
 		return NULL;
-	standby_connect_to_primary(setup, any, password);
 	return setup->member.n_nodes > 0 ? &setup->member : any;
+}
+
+struct connection *shared_try_writable(struct setup *setup)
+{
+	return find_writable(setup, true);
 }
 
 /* A node may lag, so the versions are read where they are written, after all earlier changes. */
@@ -72,7 +78,7 @@ struct connection *shared_connect_for_change(struct setup *setup)
 
 	if (setup->local.n_nodes == 0)
 		(void) shared_connect(setup);
-	if ((writable = shared_try_writable(setup)) == NULL)
+	if ((writable = find_writable(setup, false)) == NULL)
 		setup_fail(
 			"this server is a standby\nHINT:  Run the command on the primary, or list all nodes in --host.");
 	(void) sql_rows(writable, "SELECT @paxos_sync(NULL::text)");

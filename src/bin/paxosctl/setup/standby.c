@@ -14,7 +14,8 @@
 #define SILENCE_MS 120000
 #define PROGRESS_MS 5000
 
-void standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password)
+bool standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password,
+								bool may_fail)
 {
 	static const char text[] = "SELECT coalesce(sender_host, nullif(pg_is_in_recovery(), true)::text), "
 							   "sender_port, current_database()"
@@ -23,9 +24,11 @@ void standby_connect_to_primary(struct setup *setup, struct connection *node, co
 
 	for (const PGresult *row;; setup_pause())
 	{
-		row = now_ms() < until ? sql_try(node, text) : sql_rows(node, text);
+		row = may_fail || now_ms() < until ? sql_try(node, text) : sql_rows(node, text);
 		if (row != NULL && !PQgetisnull(row, 0, 0) && PQgetisnull(row, 0, 1))
-			return;
+			return true;
+		if (now_ms() >= until && may_fail)
+			return false;
 		if (now_ms() >= until)
 			setup_fail("could not find the cluster's primary\nHINT:  See \"paxosctl health\".");
 		if (row == NULL || PQgetisnull(row, 0, 0))
