@@ -52,7 +52,7 @@ static bool scan_applied_state(Relation table, AppliedState *state)
 	bool is_null;
 
 	PushActiveSnapshot(GetLatestSnapshot());
-	scan = systable_beginscan(table, InvalidOid, false, GetActiveSnapshot(), 0, NULL);
+	scan = store_scan_state(table, GetActiveSnapshot());
 	tuple = systable_getnext(scan);
 	if (HeapTupleIsValid(tuple))
 	{

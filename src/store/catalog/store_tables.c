@@ -119,10 +119,21 @@ void store_table_empty(const char *name)
 	table_close(relation, NoLock);
 }
 
+SysScanDesc store_scan_state(Relation table, Snapshot snapshot)
+{
+	Oid index = RelationGetReplicaIndex(table);
+	bool uses_index = OidIsValid(index) && ConditionalLockRelationOid(index, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(table, index, uses_index, snapshot, 0, NULL);
+
+	if (uses_index)
+		UnlockRelationOid(index, AccessShareLock); /* The scan has its own lock. */
+	return scan;
+}
+
 uint64 store_applied_slot(void)
 {
 	Relation relation = store_open_table("state");
-	SysScanDesc scan = systable_beginscan(relation, InvalidOid, false, GetActiveSnapshot(), 0, NULL);
+	SysScanDesc scan = store_scan_state(relation, GetActiveSnapshot());
 	HeapTuple tuple = systable_getnext(scan);
 	uint64 slot = 0;
 	bool is_null;

@@ -6,6 +6,7 @@
 
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/skey.h"
 #include "access/stratnum.h"
 #include "executor/spi.h"
@@ -41,6 +42,11 @@ extern bool store_has_extension_version(const char *since);
 /* Deletes all rows of paxoskv.<name>. */
 extern void store_table_empty(const char *name);
 
+/*
+ * Begins a scan for the row of paxoskv.state.  An old snapshot can make that table grow by gigabytes, which it keeps, so this uses the
+ * index unless it would have to wait for it.
+ */
+extern SysScanDesc store_scan_state(Relation table, Snapshot snapshot);
 /* The slot that all of the tables are as of, with the active snapshot. */
 extern uint64 store_applied_slot(void);
 
