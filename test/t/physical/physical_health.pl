@@ -65,6 +65,9 @@ $cluster->settle;
 
 $cluster->query(1, "SELECT paxos_add_node(3, '${\$cluster->new_server(3)}')");
 comes_to_be_healthy($cluster, $_, "node $_ finds three nodes healthy") for $cluster->ids;
+# The new node's vote begins an epoch, in which it has no quorum until it has heard from the leader.
+$cluster->wait_for('node 3 to have a quorum as a voter',
+	sub { $cluster->query(3, 'SELECT quorum FROM paxoskv.nodes, paxos_status() AS s WHERE self AND voter') eq 't' });
 
 # ---------------------------------------------------------------- a healthy cluster
 

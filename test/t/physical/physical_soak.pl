@@ -8,7 +8,7 @@
 use strict;
 use warnings;
 
-use List::Util qw(max sum0);
+use List::Util qw(max min sum0);
 use PaxosKV::Physical;
 use PaxosKV::Repository;
 use PaxosKV::Session;
@@ -160,6 +160,14 @@ sub change_setting_and_rule
 	return;
 }
 
+# Each reload makes PostgreSQL's autovacuum launcher begin its interval of a minute again.  A random series of reloads would keep autovacuum
+# away for several minutes, and the tables would keep the size that they had reached by then.
+sub change_and_await_autovacuum
+{
+	change_setting_and_rule();
+	return sleep min(70, $seconds / 40);
+}
+
 sub change_with_restart
 {
 	configure(qw(settings set max_connections), 100 + int rand 20);
@@ -194,7 +202,7 @@ my $primary = $cluster->settle;
 my ($victim, $bystander) = $cluster->standbys;
 diag "node $primary stays the primary";
 $soak->run($seconds / 2,
-	events => { faults_of(sub { $victim }) },
+	events => { faults_of(sub { $victim }), configuration => \&change_and_await_autovacuum },
 	measure => sub {
 		return (measure_disks(), measure_sessions($primary, $bystander), (map { $soak->measure_workers($_) } $primary, $bystander),
 			term => $cluster->status($primary, 'term'));
