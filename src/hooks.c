@@ -181,7 +181,7 @@ static void start_executor(void *argument)
 	next_executor_start(call->query, call->flags);
 }
 
-/* Partition pruning can run other queries meanwhile. */
+/* Partition pruning can run other queries while a plan starts, so the flag is restored afterwards instead of being cleared. */
 static pg_noinline void start_parallel_plan(QueryDesc *query, int flags)
 {
 	bool is_nested = session_starts_parallel_plan;

@@ -24,6 +24,12 @@ var (
 	refused = []string{"25006", "40001", "53000", "53100", "55000", "57014", "XX000", "XX001"}
 )
 
+// With shards, even a new request ID can have expired.  It is replaced so many times, unless an attempt is in doubt.
+const (
+	idExpired   = "72KV1"
+	renewalsMax = 10
+)
+
 // poolSize is the limit on concurrent reads and writes, and on idle connections.
 const poolSize = 10
 
@@ -114,8 +120,8 @@ func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, a
 	if !strings.Contains(strings.ToLower(sql), "request_id") {
 		return result, errors.New("the statement must pass its last parameter as request_id")
 	}
-	isInDoubt := false
-	err = c.call(ctx, func(ctx context.Context, conn *connection) error {
+	isInDoubt, isGiven := false, requestID != ""
+	try := func(ctx context.Context, conn *connection) error {
 		if requestID == "" {
 			// Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
 			if err := conn.QueryRow(ctx, "SELECT paxos_request_id(expires => true)").Scan(&requestID); err != nil {
@@ -133,6 +139,14 @@ func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, a
 		rows.Close()
 		isInDoubt = isInDoubt || conn.isInDoubt(rows.Err())
 		return rows.Err()
+	}
+	err = c.call(ctx, func(ctx context.Context, conn *connection) error {
+		err := try(ctx, conn)
+		for renewals := 0; renewals < renewalsMax && hasState(err, idExpired) && !isInDoubt && !isGiven; renewals++ {
+			requestID = ""
+			err = try(ctx, conn)
+		}
+		return err
 	})
 	if err != nil && isInDoubt { // An error describes only the last attempt.
 		err = &UnknownOutcomeError{requestID, err}

@@ -11,6 +11,9 @@ const pg = require('pg');
 const IN_DOUBT = ['08006', '08P01', '40003', '57P01', '57P02', '57P03'];
 // After these it was not, but another attempt may succeed.  A standby answers 25006 to a role that it does not relay.
 const REFUSED = ['25006', '40001', '53000', '53100', '55000', '57014', 'XX000', 'XX001'];
+// With shards, even a new request ID can have expired.  It is replaced so many times, unless an attempt is in doubt.
+const ID_EXPIRED = '72KV1';
+const RENEWALS_MAX = 10;
 // The limit on concurrent reads and writes, and on idle connections.
 const POOL_SIZE = 10;
 // A holder relies on this share of a TTL.  The rest allows for clock drift, and gives it time to stop.
@@ -199,15 +202,21 @@ class Client {
   async write(sql, values = [], { requestId } = {}) {
     // Otherwise the ID might land in another argument, such as the partition.
     if (!/request_id/i.test(sql)) throw new TypeError('the statement must pass its last parameter as request_id => ...');
+    const isGiven = Boolean(requestId);
     let isInDoubt = false;
     try {
       return await this.#call(async (connection) => {
-        // Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
-        requestId ||= await connection.value('SELECT paxos_request_id(expires => true)');
-        return connection.value(sql, ...values, requestId).catch((error) => {
-          isInDoubt ||= connection.isInDoubt(error);
-          throw error;
-        });
+        for (let renewals = 0; ; renewals++) {
+          // Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
+          requestId ||= await connection.value('SELECT paxos_request_id(expires => true)');
+          try {
+            return await connection.value(sql, ...values, requestId);
+          } catch (error) {
+            isInDoubt ||= connection.isInDoubt(error);
+            if (isInDoubt || isGiven || !hasState(error, ID_EXPIRED) || renewals === RENEWALS_MAX) throw error;
+            requestId = undefined;
+          }
+        }
       });
     } catch (error) {
       // An error describes only the last attempt.

@@ -21,6 +21,12 @@ static const struct transaction *draw_transaction(const int known[KEYS])
 
 	if (random_below(100) < options.id_chance)
 		transaction->request_id = ++n_request_ids;
+	transaction->expires = options.theme == THEME_EXPIRY && transaction->request_id % 2 == 1;
+	foreach (shard, ALL_SHARDS)
+	{
+		transaction->made_under[shard] = shards[shard].cluster_id;
+		transaction->made_at[shard] = shards[shard].revision;
+	}
 	for (int n = ONE_OF(1, 1, 2, 3, 4); n > 0; n--)
 		keys |= BIT(random_below(options.n_keys));
 	foreach (key, keys)

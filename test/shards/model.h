@@ -82,6 +82,10 @@ struct transaction
 	unsigned writes[2];
 	int values[2][KEYS];
 	int request_id; /* 0 if it has none */
+	/* If that ID expires, the clusters and revisions that the shards had when it was made (O7). */
+	bool expires;
+	const char *made_under[SHARDS];
+	uint64_t made_at[SHARDS];
 };
 
 #define NOT_APPLIED (-1)
@@ -164,6 +168,7 @@ struct shard
 	int n_commands;     /* that had a new request ID */
 	int headroom_until; /* the value of n_commands up to which the limit is higher */
 	bool has_expired_ids;
+	uint64_t newest_dropped;
 
 	/* The watch ring has all changes after ring_start.  Only the last one of each key matters. */
 	uint64_t ring_start;
@@ -236,6 +241,7 @@ void empty_ring(struct shard *shard);
 
 const struct request *find_request(const struct shard *shard, int id);
 void remember_request(struct shard *shard, int id, struct remembered remembered);
+bool may_be_forgotten(const struct shard *shard, const struct transaction *transaction);
 void import_request(struct shard *shard, int id, struct remembered remembered);
 
 /* ---------------------------------------------------------------- world.c */

@@ -44,6 +44,7 @@ static void expire_oldest(struct shard *shard)
 		fail("a move made its destination forget a recent request ID");
 	oracle_note_expired(shard->requests[0].id);
 	shard->has_expired_ids = true;
+	shard->newest_dropped = shard->requests[0].remembered.slot;
 	shard->requests++;
 	shard->n_requests--;
 }
@@ -55,6 +56,20 @@ void remember_request(struct shard *shard, int id, struct remembered remembered)
 	append_request(shard, id, remembered);
 	expire_oldest(shard);
 	expire_oldest(shard);
+}
+
+/* O7 */
+bool may_be_forgotten(const struct shard *shard, const struct transaction *transaction)
+{
+	const struct row *takeover = find_row(shard, SHARD_TAKEOVER);
+	int number = shard_number(shard->name);
+	uint64_t made_at = transaction->made_at[number];
+
+	if (strcmp(transaction->made_under[number], shard->cluster_id) != 0 &&
+		planted != BUG_revision_of_other_cluster)
+		return true;
+	return (made_at < shard->newest_dropped && planted != BUG_forgotten_id_accepted) ||
+		   (takeover != NULL && made_at < (uint64_t) value_of(takeover->value.data, takeover->value.length));
 }
 
 /* A result replaces "given up", which only said that this shard had not seen the command. */

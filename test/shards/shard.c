@@ -417,6 +417,7 @@ static struct answer serve_command(struct shard *shard, const struct call *call)
 	struct command_reader command;
 	struct answer answer = {0};
 	const char *what;
+	bool expires;
 	int id;
 
 	if (entry_check(&call->command, &what) != DECODE_OK)
@@ -426,14 +427,21 @@ static struct answer serve_command(struct shard *shard, const struct call *call)
 	}
 	(void) command_open(&command, &call->command);
 	id = value_of(command.request_id, command.request_id_length);
-	/* Nothing is promised for a retry that comes after its request ID has expired. */
-	if (oracle_has_expired(id))
+	expires = id != 0 && call->transaction->expires;
+	/* Nothing is promised for a retry that comes after an ordinary request ID has been forgotten. */
+	if (!expires && oracle_has_expired(id))
 		return answer;
 	shard->revision++;
 	answer.status = guard(shard, call, command);
 	request = find_request(shard, id);
+	/* The error for a command that was given up describes only this attempt, because an earlier one may have been forgotten. */
+	if (request != NULL && request->remembered.kind != REMEMBERED_COMMAND && oracle_has_expired(id) &&
+		answer.status == STATUS_DONE)
+		answer.status = STATUS_BUSY;
 	if (request != NULL && (answer.status == STATUS_DONE || planted == BUG_id_before_guard))
 		return repeat(&request->remembered, command_digest(&call->command));
+	if (answer.status == STATUS_DONE && expires && may_be_forgotten(shard, call->transaction))
+		answer.status = STATUS_BUSY;
 	if (answer.status == STATUS_DONE)
 		answer = execute(shard, call, command);
 	if (id != 0 && answer.status == STATUS_DONE)

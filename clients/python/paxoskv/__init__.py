@@ -4,6 +4,7 @@ All times are in seconds.  Threads can share these objects, but a forked process
 
 from __future__ import annotations
 
+import itertools
 import logging
 import math
 import socket
@@ -26,6 +27,9 @@ _log = logging.getLogger(__name__)
 _IN_DOUBT = {"08006", "08P01", "40003", "57P01", "57P02", "57P03"}
 # After these it was not, but another attempt may succeed.  A standby answers 25006 to a role that it does not relay.
 _REFUSED = {"25006", "40001", "53000", "53100", "55000", "57014", "XX000", "XX001"}
+# With shards, even a new request ID can have expired.  It is replaced so many times, unless an attempt is in doubt.
+_ID_EXPIRED = "72KV1"
+_RENEWALS_MAX = 10
 # The limit on concurrent reads and writes, and on idle connections.
 _POOL_SIZE = 10
 # A holder relies on this share of a TTL.  The rest allows for clock drift, and gives it time to stop.
@@ -199,17 +203,20 @@ class Client:
         has written nothing."""
         if "request_id" not in sql.lower():  # Otherwise the ID might land in another argument, such as the partition.
             raise ValueError("the statement must pass its last parameter as request_id => ...")
-        is_in_doubt = False
+        is_in_doubt, is_given = False, bool(request_id)
 
         def attempt(connection: _Connection) -> Any:
             nonlocal request_id, is_in_doubt
-            # Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
-            request_id = request_id or connection.value("SELECT paxos_request_id(expires => true)")
-            try:
-                return connection.value(sql, *parameters, request_id)
-            except psycopg.Error as error:
-                is_in_doubt |= _is_in_doubt(error)
-                raise
+            for renewals in itertools.count():
+                # Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
+                request_id = request_id or connection.value("SELECT paxos_request_id(expires => true)")
+                try:
+                    return connection.value(sql, *parameters, request_id)
+                except psycopg.Error as error:
+                    is_in_doubt |= _is_in_doubt(error)
+                    if is_in_doubt or is_given or error.sqlstate != _ID_EXPIRED or renewals == _RENEWALS_MAX:
+                        raise
+                    request_id = None
 
         try:
             return self._call(attempt)

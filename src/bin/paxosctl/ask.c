@@ -16,6 +16,7 @@
 #define PAUSE_MS 100          /* when all nodes were asked, before they are asked again */
 #define SETTLE_MS 5000        /* for the question what became of a write */
 #define CANCEL_MS 3000        /* for a server to answer a cancelled statement */
+#define RENEWALS_MAX 10       /* of a request ID that has expired */
 #define LEAST_ATTEMPT_MS 1000 /* a node that says nothing is left, where there are others */
 
 enum verdict
@@ -225,6 +226,11 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 	return verdict;
 }
 
+static bool makes_own_id(const struct statement *statement)
+{
+	return statement->effect == EFFECT_WRITE && statement->random_id != NULL;
+}
+
 /*
  * Only an ID from paxos_request_id() can be settled as "not applied" on a cluster that has forgotten others (O6).  The random one stays
  * if the server lacks that function or refuses the call.  Any verdict but ANSWERED means that the write should not be sent there.
@@ -240,7 +246,7 @@ static enum verdict fetch_request_id(struct attempts *attempts, int64_t until, b
 	struct attempts asked = {.connection = attempts->connection, .statement = &question};
 	enum verdict verdict;
 
-	if (write->effect != EFFECT_WRITE || write->random_id == NULL || attempts->was_sent ||
+	if (!makes_own_id(write) || attempts->was_sent ||
 		strstr(attempts->connection->functions, " paxos_request_id ") == NULL)
 		return ANSWERED;
 	verdict = exchange(&asked, until, interrupted);
@@ -250,6 +256,28 @@ static enum verdict fetch_request_id(struct attempts *attempts, int64_t until, b
 	if (verdict == REFUSED)
 		connection_forgive(attempts->connection);
 	return *interrupted ? STOPPED : verdict == REFUSED ? ANSWERED : verdict;
+}
+
+/* O7: with shards, even a new ID can have expired.  The same session then makes one that the shard accepts. */
+static enum verdict send_with_id(struct attempts *attempts, int64_t until, bool *interrupted)
+{
+	for (int renewals = 0;; renewals++)
+	{
+		enum verdict verdict = fetch_request_id(attempts, until, interrupted);
+
+		if (verdict != ANSWERED)
+			return verdict;
+		attempts->was_sent = true;
+		verdict = exchange(attempts, until, interrupted);
+		if (verdict == LOST && attempts->statement->effect != EFFECT_NONE)
+			attempts->uncertain = true;
+		if (verdict != REFUSED || strcmp(attempts->connection->sqlstate, "72KV1") != 0 ||
+			!makes_own_id(attempts->statement) || attempts->uncertain || *interrupted ||
+			renewals == RENEWALS_MAX)
+			return verdict;
+		connection_forgive(attempts->connection);
+		attempts->was_sent = false;
+	}
 }
 
 /* Ctrl-C is told by STOPPED; what the server made of it, by attempts->uncertain. */
@@ -280,14 +308,11 @@ static enum verdict attempt(struct attempts *attempts)
 		until = NEVER;
 	else if (attempts->each_ms != NEVER && now_ms() + attempts->each_ms < until)
 		until = now_ms() + attempts->each_ms;
-	if ((verdict = fetch_request_id(attempts, until, &interrupted)) != ANSWERED)
+	verdict = send_with_id(attempts, until, &interrupted);
+	if (!attempts->was_sent)
 		return verdict;
-	attempts->was_sent = true;
-	verdict = exchange(attempts, until, &interrupted);
 	if (interrupted && statement->keeps_interrupt)
 		raise(SIGINT);
-	if (verdict == LOST && statement->effect != EFFECT_NONE)
-		attempts->uncertain = true;
 	if (verdict == LOST && statement->no_limit)
 		attempts->until = now_ms() + attempts->timeout_ms;
 	if (!interrupted || (verdict == ANSWERED && !statement->repeats))

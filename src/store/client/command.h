@@ -25,7 +25,7 @@ typedef struct Command
 
 /* Set by hooks.c.  In a shard, it submits each command whose keys have an owner, here or elsewhere (section N). */
 extern ClientResult (*command_router)(const Command *command);
-/* Set by hooks.c.  O7: raises 40003 if this request ID, which is not remembered, may have been forgotten and must not count as new then. */
+/* Set by hooks.c.  O7: raises 72KV1 if this request ID, which is not remembered, may have been forgotten and must not count as new then. */
 extern void (*command_check_id_age)(TextArgument id);
 /* If not 0, the router retries a refused command for only this long, and then returns SHARD_BUSY if its keys are still held. */
 extern int command_retry_limit_ms;

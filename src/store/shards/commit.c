@@ -5,6 +5,7 @@
  */
 #include "postgres.h"
 
+#include "store/shards/request_id.h"
 #include "store/shards/route.h"
 #include "store/shared/clock.h"
 #include "store/shared/injection.h"
@@ -221,7 +222,8 @@ static bool is_refusal(int sqlstate)
 		   sqlstate == ERRCODE_INSUFFICIENT_PRIVILEGE || sqlstate == ERRCODE_INVALID_PARAMETER_VALUE ||
 		   sqlstate == ERRCODE_INVALID_TEXT_REPRESENTATION ||
 		   sqlstate == ERRCODE_NUMERIC_VALUE_OUT_OF_RANGE ||
-		   sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || sqlstate == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
+		   sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE ||
+		   sqlstate == ERRCODE_PROGRAM_LIMIT_EXCEEDED || sqlstate == ERRCODE_REQUEST_ID_EXPIRED;
 }
 
 /*

@@ -27,6 +27,7 @@
 #include "store/client/request.h"
 #include "store/client/watch_wait.h"
 #include "store/shards/link.h"
+#include "store/shards/request_id.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 
@@ -631,6 +632,8 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	call->message = copy_field(result, PG_DIAG_MESSAGE_PRIMARY);
 	call->detail = copy_field(result, PG_DIAG_MESSAGE_DETAIL);
 	call->hint = copy_field(result, PG_DIAG_MESSAGE_HINT);
+	if (call->sqlstate == ERRCODE_REQUEST_ID_EXPIRED)
+		call->refuser = copy_field(result, PG_DIAG_CONSTRAINT_NAME);
 	if (call->sqlstate == ERRCODE_UNDEFINED_FUNCTION || call->sqlstate == ERRCODE_UNDEFINED_SCHEMA)
 	{
 		call->sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
@@ -798,6 +801,8 @@ bool shard_try_call(ShardCall *call)
 	if (call->needs_link || call->shard->cluster_id[0] == '\0' ||
 		strcmp(call->shard->cluster_id, shard_live_cluster_id()) != 0)
 	{
+		if (call->request_id != NULL)
+			request_id_check_destination(call->request_id, call->shard);
 		shard_try_calls(call, 1);
 		return call->status == CALL_ANSWERED;
 	}
@@ -835,6 +840,8 @@ void shard_raise_failure(const ShardCall *call)
 {
 	const char *name = call->shard->name;
 
+	if (call->refuser != NULL)
+		request_id_note_refusal(call->refuser);
 	if (shard_result_is_lost(call))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN), errmsg_internal("%s", call->message),
@@ -858,6 +865,7 @@ void shard_raise_failure(const ShardCall *call)
 	ereport(ERROR, (errcode(call->sqlstate), errmsg_internal("%s", call->message),
 					call->detail != NULL ? add_remote_detail(call) : 0,
 					call->hint != NULL ? errhint("%s", call->hint) : 0,
+					call->refuser != NULL ? err_generic_string(PG_DIAG_CONSTRAINT_NAME, call->refuser) : 0,
 					errcontext("call to shard \"%s\" at %s", name, call->address)));
 }
 

@@ -84,7 +84,7 @@ typedef struct ShardCall
 	bool may_block;         /* it waits without a deadline once it has been sent */
 	uint64 deadline;        /* 0: paxoskv.commit_timeout from now */
 	uint64 probe_ms;        /* if not 0, each node gets only this long, and a failure is not counted */
-	const char *request_id; /* for messages, or NULL */
+	const char *request_id; /* of the write, or NULL */
 	void (*on_part)(struct shard_text part, void *argument);
 	void *argument;
 	/* the outcome */
@@ -95,13 +95,14 @@ typedef struct ShardCall
 	const char *message;
 	const char *detail;
 	const char *hint;
+	const char *refuser; /* the shard that has found the request ID expired, or NULL */
 	/* private */
 	struct Link *link;
 	int n_tried;
 	bool has_parts;
 } ShardCall;
 
-/* Returns whether the call was answered.  Only a local call, or an interrupt, raises an error. */
+/* Returns whether the call was answered.  Only a local call, an interrupt or an expired request ID raises an error. */
 extern bool shard_try_call(ShardCall *call);
 /* Whether a call that counts as lost was applied, and only its result could not be returned. */
 extern bool shard_result_is_lost(const ShardCall *call);

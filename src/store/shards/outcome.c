@@ -7,6 +7,7 @@
 #include "store/shards/directory.h"
 #include "store/shards/request_id.h"
 #include "store/shards/route.h"
+#include "store/shared/clock.h"
 
 void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply)
 {
@@ -40,7 +41,7 @@ typedef struct OutcomeReply
 {
 	ClientOutcome outcome;
 	uint64 revision;
-	/* A node of 0.5.0 sends neither of these. */
+	/* A node of 0.5.0 sends neither of these.  All that is known of its revision is that it is at least 1. */
 	uint64 unused_after;
 	uint64 applied_revision;
 } OutcomeReply;
@@ -52,7 +53,7 @@ static bool ask(ShardCall *call, TextArgument id, bool gives_up, OutcomeReply *r
 	shard_write_number(&call->arguments, gives_up);
 	if (!shard_try_call(call))
 		return false;
-	*reply = (OutcomeReply){.unused_after = PG_UINT64_MAX};
+	*reply = (OutcomeReply){.unused_after = PG_UINT64_MAX, .applied_revision = 1};
 	reply->outcome = (ClientOutcome) shard_read_small(&call->reply, CLIENT_UNKNOWN);
 	reply->revision = shard_read_number(&call->reply);
 	if (call->reply.rest.length > 0)
@@ -64,13 +65,25 @@ static bool ask(ShardCall *call, TextArgument id, bool gives_up, OutcomeReply *r
 	return true;
 }
 
-/* Any ID will do for that. */
+/* The reply about any request ID includes the shard's revision. */
+static const TextArgument any_id = {"-", 1};
+
 uint64 shard_ask_revision(const struct shard_member *shard, uint64 timeout_ms)
 {
-	ShardCall call = {.shard = shard, .probe_ms = timeout_ms};
+	ShardCall call = {.shard = shard, .probe_ms = timeout_ms, .deadline = clock_ms() + timeout_ms};
 	OutcomeReply reply;
 
-	return ask(&call, (TextArgument){"-", 1}, false, &reply) ? reply.applied_revision : 0;
+	return ask(&call, any_id, false, &reply) ? reply.applied_revision : 0;
+}
+
+uint64 shard_require_revision(const struct shard_member *shard)
+{
+	ShardCall call = {.shard = shard};
+	OutcomeReply reply;
+
+	if (!ask(&call, any_id, false, &reply))
+		shard_raise_failure(&call);
+	return reply.applied_revision;
 }
 
 /* One shard that has applied it settles the question, even if others cannot be reached. */

@@ -1,5 +1,5 @@
 /*
- * request_id.c - makes and reads request IDs that prove their own age (O6).
+ * request_id.c - reads the age of a request ID (O6), and refuses one that has expired (O7).
  */
 #include "postgres.h"
 
@@ -9,88 +9,27 @@
 #include "base/state_hash.h"
 #include "store/client/request_history.h"
 #include "store/shards/request_id.h"
-#include "store/shards/route.h"
-#include "store/shared/clock.h"
+#include "store/shards/state/state.h"
 
-/* A colon and 128 random bits. */
-#define RANDOM_PART_BYTES 33
-/* A dot and 64 bits. */
-#define REVISION_BYTES_MAX 17
+RequestIdRefusal request_id_refusal;
 
-/* An older revision of another shard is just as safe, so a session asks seldom, and does not wait long for the answer. */
-#define ASK_EVERY_MS 1000
-#define ASK_AFTER_FAILURE_MS 10000
-#define ASK_TIMEOUT_MS 500
-
-/* What this session knows of the members of one directory. */
-static struct
+uint64 request_id_hash(const char *text)
 {
-	uint64 origin;
-	uint64 revisions[SHARDS_MAX];
-	uint64 ask_at_ms[SHARDS_MAX];
-} known;
+	return state_hash_bytes(0, text, (uint32) strlen(text)).low;
+}
 
 /* A restore changes the cluster ID, since revisions may repeat.  The version rules out a shard that has come and gone. */
-static uint64 origin_of(const struct shard_directory *directory)
+uint64 request_id_origin(const struct shard_directory *directory)
 {
-	StringInfo text = makeStringInfo();
+	StringInfo text;
 
 	if (directory == NULL)
-		appendStringInfoString(text, shard_live_cluster_id());
-	else
-	{
-		appendStringInfo(text, UINT64_FORMAT, directory->version);
-		for (uint32 i = 0; i < directory->n_members; i++)
-			appendStringInfo(text, " %s", directory->members[i].cluster_id);
-	}
-	return state_hash_bytes(0, text->data, (uint32) text->len).low;
-}
-
-static void update_revisions(const struct shard_directory *directory)
-{
+		return request_id_hash(shard_live_cluster_id());
+	text = makeStringInfo();
+	appendStringInfo(text, UINT64_FORMAT, directory->version);
 	for (uint32 i = 0; i < directory->n_members; i++)
-	{
-		uint64 revision;
-
-		if (strcmp(directory->members[i].cluster_id, shard_live_cluster_id()) == 0)
-			known.revisions[i] = client_applied_revision();
-		else if (clock_ms() >= known.ask_at_ms[i])
-		{
-			revision = shard_ask_revision(&directory->members[i], ASK_TIMEOUT_MS);
-			known.revisions[i] = Max(known.revisions[i], revision);
-			known.ask_at_ms[i] = clock_ms() + (revision != 0 ? ASK_EVERY_MS : ASK_AFTER_FAILURE_MS);
-		}
-	}
-}
-
-char *request_id_make(bool expires)
-{
-	const ShardState *state = shard_state();
-	const struct shard_directory *directory = state != NULL ? state->directory : NULL;
-	uint64 origin = origin_of(directory);
-	StringInfo id = makeStringInfo();
-	unsigned long long random[2];
-
-	if (origin != known.origin)
-	{
-		/* A node that has just changed its cluster may still have the revision of the old one. */
-		(void) client_wait_for_read(READ_LINEARIZABLE);
-		memset(&known, 0, sizeof(known));
-		known.origin = origin;
-	}
-	if (directory != NULL)
-		update_revisions(directory);
-	else
-		known.revisions[0] = client_applied_revision();
-	if (!pg_strong_random(random, sizeof(random)))
-		ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not generate random values")));
-	appendStringInfo(id, "%016llx", (unsigned long long) origin);
-	for (uint32 i = 0; i < (directory != NULL ? directory->n_members : 1) &&
-					   id->len + REVISION_BYTES_MAX + RANDOM_PART_BYTES <= COMMAND_REQUEST_ID_MAX;
-		 i++)
-		appendStringInfo(id, ".%llx", (unsigned long long) known.revisions[i]);
-	appendStringInfo(id, "%c%016llx%016llx", expires && directory == NULL ? '!' : ':', random[0], random[1]);
-	return id->data;
+		appendStringInfo(text, " %s", directory->members[i].cluster_id);
+	return request_id_hash(text->data);
 }
 
 /* Returns 0 unless the text begins with a number and a separator, which it skips. */
@@ -99,24 +38,11 @@ static uint64 read_field(const char **text)
 	const char *start = *text;
 	size_t length = strspn(start, "0123456789abcdef");
 
-	if (length == 0 || length >= REVISION_BYTES_MAX || start[length] == '\0' ||
+	if (length == 0 || length >= REQUEST_ID_FIELD_BYTES || start[length] == '\0' ||
 		strchr(".:!", start[length]) == NULL)
 		return 0;
 	*text = start[length] == '.' ? start + length + 1 : "";
 	return strtou64(start, NULL, 16);
-}
-
-bool request_id_is_made_after(TextArgument id, const struct shard_directory *directory, uint32 member,
-							  uint64 revision)
-{
-	const char *rest = pnstrdup(id.data, id.length);
-	uint64 reached = 0;
-
-	if (read_field(&rest) != origin_of(directory))
-		return false;
-	for (uint32 i = 0; i <= member; i++)
-		reached = read_field(&rest);
-	return reached != 0 && reached <= PG_INT64_MAX && reached >= revision;
 }
 
 /* The whole form is checked, so that no ID that a client has made up is taken for one of these. */
@@ -124,32 +50,111 @@ static bool is_expiring(TextArgument id)
 {
 	const char *text;
 
-	if (id.length <= 16 + RANDOM_PART_BYTES || id.data[16] != '.' ||
-		id.data[id.length - RANDOM_PART_BYTES] != '!')
+	if (id.length <= 16 + REQUEST_ID_RANDOM_BYTES || id.data[16] != '.' ||
+		id.data[id.length - REQUEST_ID_RANDOM_BYTES] != '!')
 		return false;
 	text = pnstrdup(id.data, id.length);
 	return strspn(text, "0123456789abcdef.!") == id.length;
 }
 
+/* Returns the revision that an expiring ID has for that origin, or 0. */
+static uint64 revision_under(TextArgument id, uint64 origin)
+{
+	for (const char *rest = pnstrdup(id.data, id.length); *rest != '\0';)
+	{
+		const char *start = rest;
+		uint64 named = read_field(&rest);
+		uint64 revision = read_field(&rest);
+
+		if ((uint32) named == (uint32) origin)
+			return revision;
+		if (rest == start)
+			break;
+	}
+	return 0;
+}
+
+/* Returns the revision that the ID has for the directory's member, or 0 if it was not made under that directory. */
+static uint64 revision_of(TextArgument id, const struct shard_directory *directory, uint32 member)
+{
+	const char *rest = pnstrdup(id.data, id.length);
+	uint64 revision = 0;
+
+	if (is_expiring(id))
+	{
+		revision = revision_under(id, request_id_origin(directory));
+		return directory != NULL && revision != 0
+				   ? revision_under(id, request_id_hash(directory->members[member].cluster_id))
+				   : revision;
+	}
+	if (read_field(&rest) != request_id_origin(directory))
+		return 0;
+	for (uint32 i = 0; i <= member; i++)
+		revision = read_field(&rest);
+	return revision;
+}
+
+bool request_id_is_made_after(TextArgument id, const struct shard_directory *directory, uint32 member,
+							  uint64 revision)
+{
+	uint64 reached = revision_of(id, directory, member);
+
+	return reached != 0 && reached <= PG_INT64_MAX && reached >= revision;
+}
+
+/* O7: the former owner of a range may have forgotten any ID that is older than the takeover. */
 static bool may_be_forgotten(TextArgument id)
 {
-	uint64 newest_dropped = client_newest_dropped_request();
+	uint64 horizon = client_newest_dropped_request();
 	const char *rest = pnstrdup(id.data, id.length);
 
-	if (newest_dropped != 0)
-		return !request_id_is_made_after(id, NULL, 0, newest_dropped);
-	/* A restore can lose IDs too.  Revision 0 is from before this cluster had its ID. */
-	return read_field(&rest) != origin_of(NULL) && read_field(&rest) != 0;
+	if (shard_state() != NULL)
+		horizon = Max(horizon, strtou64(shard_row_read(SHARD_TAKEOVER, NULL).value.data, NULL, 10));
+	if (request_id_is_made_after(id, NULL, 0, horizon))
+		return false;
+	/* A restore can lose IDs too.  But revision 0 is from before the ID's cluster had an identity. */
+	(void) read_field(&rest);
+	return horizon != 0 || read_field(&rest) != 0;
+}
+
+void request_id_note_refusal(const char *shard)
+{
+	strlcpy(request_id_refusal.shard, shard, sizeof(request_id_refusal.shard));
+	request_id_refusal.is_new = true;
+}
+
+/* The error names the shard in a field, because it may reach the client's session through another shard. */
+pg_noreturn static void refuse_expired(const char *shard, const char *cause)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_REQUEST_ID_EXPIRED), errmsg("the request ID has expired"),
+			 errdetail("This attempt was not applied, but an earlier one may have been. %s", cause),
+			 errhint("If an earlier attempt has an unknown outcome, read the data to see whether it took "
+					 "effect. To run the write again, get a new request ID."),
+			 shard != NULL ? err_generic_string(PG_DIAG_CONSTRAINT_NAME, shard) : 0));
 }
 
 /* This follows the lookup, so an ID that is dropped in between is refused too.  From the lookup on, O3 covers the command. */
 void request_id_check_age(TextArgument id)
 {
-	if (is_expiring(id) && shard_state() == NULL && may_be_forgotten(id))
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN), errmsg("the request ID has expired"),
-			 errdetail("This attempt was not applied, but an earlier one may have been: the cluster may have "
-					   "forgotten the ID."),
-			 errhint("Read the data to see whether it took effect. To run it again, use a new request ID.")));
+	if (is_expiring(id) && may_be_forgotten(id))
+		refuse_expired(shard_state() != NULL ? shard_state()->self.name : NULL,
+					   "The cluster may have forgotten the ID.");
+}
+
+void request_id_check_destination(const char *text, const struct shard_member *shard)
+{
+	TextArgument id = {text, (uint32) strlen(text)};
+	const struct shard_directory *directory;
+
+	if (!is_expiring(id) || revision_under(id, request_id_hash(shard->cluster_id)) != 0)
+		return;
+	/* If a range has moved to that shard since the ID was made, or is moving there, the shard may have an earlier attempt's result. */
+	directory = shard_state() != NULL ? shard_state()->directory : NULL;
+	if (directory == NULL || revision_under(id, request_id_origin(directory)) == 0 ||
+		(directory->plan.number != 0 && strcmp(directory->plan.destination, shard->name) == 0))
+		return;
+	request_id_note_refusal(shard->name);
+	refuse_expired(shard->name, psprintf("The ID has no revision of shard \"%s\", which may be unavailable.",
+										 shard->name));
 }

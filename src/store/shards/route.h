@@ -107,8 +107,14 @@ extern void shard_serve_read(struct shard_reader *arguments, ShardReply *reply);
 
 /* N13: as client_outcome() of a request ID, but for all shards. */
 extern ClientOutcome shard_outcome(TextArgument request_id, bool gives_up, uint64 *revision);
-/* O6: returns a revision that the shard has reached, or 0 if it does not tell in time. */
+/* O6: returns a revision that the shard has reached, or 0 if it does not answer in time. */
 extern uint64 shard_ask_revision(const struct shard_member *shard, uint64 timeout_ms);
+/* The same, but waits as long as any other call, and raises an error if that fails. */
+extern uint64 shard_require_revision(const struct shard_member *shard);
 extern void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply);
+
+/* ---- new_request_id.c */
+
+extern char *request_id_make(bool expires);
 
 #endif /* PAXOSKV_SHARDS_ROUTE_H */

@@ -111,16 +111,23 @@ sub prepare
 
 # ---------------------------------------------------------------- writes
 
-# The URL's application name selects what happens after the write.
+# The URL's application name selects what happens after the write.  The second function refuses the first request ID that it sees for a key.
 my $misbehave = <<'SQL';
 CREATE FUNCTION misbehave(n bigint) RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
 	CASE current_setting('application_name')
 		WHEN 'silent' THEN PERFORM pg_sleep(20);
 		WHEN 'denied' THEN RAISE insufficient_privilege;
+		WHEN 'expired' THEN RAISE SQLSTATE '72KV1';
 		ELSE NULL;
 	END CASE;
 	RETURN n;
+END$$;
+CREATE FUNCTION expire_first(key text, id text) RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+	IF paxos_get(key) IS NULL THEN PERFORM paxos_put(key, id); END IF;
+	IF paxos_get(key) = id THEN RAISE SQLSTATE '72KV1'; END IF;
+	RETURN id;
 END$$
 SQL
 
@@ -145,6 +152,23 @@ sub lost_replies
 	each_is([ finish(@denied) ], qr/^unknown \S+$/, 'a definite error after a lost reply leaves the outcome unknown');
 	my @ids = map { (split)[1] // 'none' } last_said(@denied);
 	each_is([ map { $cluster->query($head, "SELECT outcome FROM paxos_outcome('$_')") } @ids ], 'applied', '... and its request ID tells it');
+	return;
+}
+
+sub expired_ids
+{
+	my $head = head();
+	my ($follower) = others($head);
+	my $write = "SELECT paxos_increment('KIND/<L>', request_id => expire_first('first/KIND/<L>', \$1))";
+	my @renewed = start('renewed', 'write', $write =~ s/KIND/renewed/gr, [ url($head) ], node_timeout => 60);
+	my @given = start('given', 'write', $write =~ s/KIND/given/gr, [ url($head) ], node_timeout => 60, request_ids => [ map { "given $_" } @languages ]);
+	my @late = start('late', 'write', 'SELECT misbehave(' . increment('late') . ')', [ url($head, 'silent'), url($follower, 'expired') ], node_timeout => 5);
+	my @hopeless = start('hopeless', 'write', 'SELECT misbehave(length($1::text)) AS request_id', [ url($head, 'expired') ], node_timeout => 60);
+	each_is([ finish(@renewed) ], 'value 1', 'a request ID that has expired before its first attempt is replaced');
+	each_is([ finish(@hopeless) ], 'error 72KV1', '... but not forever');
+	each_is([ finish(@given) ], 'error 72KV1', "... or if it is the caller's");
+	each_is([ finish(@late) ], qr/^unknown \S+$/, '... or after a lost reply');
+	each_is(values_of('late'), 1, '... which would repeat the write');
 	return;
 }
 
@@ -328,6 +352,7 @@ sub run_scenarios
 	$cluster->query($_, $misbehave) for is_physical() ? head() : $cluster->ids;
 
 	lost_replies();
+	expired_ids();
 	bursts();
 	canceled_waits();
 	frozen_node();

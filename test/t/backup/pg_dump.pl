@@ -98,7 +98,7 @@ is($new->query(1, "SELECT paxos_cas_revision('changed', (SELECT revision FROM pa
 	'... an old revision is what a condition can name');
 cmp_ok($new->query(1, 'SELECT first_slot FROM paxos_status()'), '>', $old_token, 'the log begins behind them');
 is($new->query(1, "SELECT outcome FROM paxos_outcome('an id')"), 'unknown', 'request ids were left behind');
-is($new->try(1, "SELECT paxos_put('retried', 'x', request_id => '$old_id')")->{state}, '40003', '... so one that expires is refused');
+is($new->try(1, "SELECT paxos_put('retried', 'x', request_id => '$old_id')")->{state}, '72KV1', '... so one that expires is refused');
 isnt($new->status(1, 'cluster_id'), $old->status($id, 'cluster_id'), 'it is another cluster');
 is($new->agreeing(2), 3, 'all rows were recounted, and agree');
 

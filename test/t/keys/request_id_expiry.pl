@@ -44,7 +44,7 @@ is($cluster->query(1, "SELECT string_agg(request_id, ',' ORDER BY slot) FROM pax
 is($cluster->query(1, 'SELECT request_count, newest_dropped FROM paxoskv.state'), "$kept|$slots{3}", '... and counted');
 is(put(4), $slots{4}, 'one that is remembered has its first result');
 is($cluster->query(1, "SELECT outcome FROM paxos_outcome('id 3')"), 'unknown', 'of one that is forgotten nothing is known');
-is(put_with($expiring)->{state}, '40003', 'an ID that expires is refused if it is older than a forgotten one');
+is(put_with($expiring)->{state}, '72KV1', 'an ID that expires is refused if it is older than a forgotten one');
 is(put_with($lasting)->{out}, 1, '... unlike an ordinary one');
 $expiring = $cluster->query(1, 'SELECT paxos_request_id(expires => true)');
 is(put_with($expiring)->{out} . put_with($expiring)->{out}, 22, '... or a new one, which takes effect once');

@@ -97,6 +97,7 @@ restart_with('b');
 $store->query('b', 'ALTER EXTENSION paxoskv UPDATE');
 work('only the second shard new');
 is($store->query('b', q{SELECT paxos_increment('n', 1, 'in a')}), 1, 'the old shard takes an increment');
+is($store->query('b', q{SELECT paxos_increment('n', 1, 'in a', paxos_request_id(expires => true))}), 2, '... and a request ID that expires');
 restart_with('a');
 $store->query('a', 'ALTER EXTENSION paxoskv UPDATE');
 work('both shards new');
