@@ -43,6 +43,7 @@ var faults = []fault{
 	{name: "power-loss", strike: losePower, victim: anyNode, mayClone: true},
 	{name: "power-loss-all", strike: loseAllPower, victim: thePrimary, mayClone: true},
 	{name: "full-disk", strike: fillDisk, victim: anyNode, mayClone: true, explains: diskIsFull},
+	{name: "clock-jump", strike: jumpClock, victim: anyNode},
 	{name: "kill-two", strike: killTwo, victim: thePrimary, mayClone: true},
 	{name: "kill-winner", strike: killWinner, victim: thePrimary, needsHealthy: true, mayClone: true},
 	{name: "interrupt-rewind", strike: interruptRewind, victim: thePrimary, mayClone: true},
@@ -243,6 +244,31 @@ func fillDisk(c *cluster, victim *node) {
 	c.awaitWrite(c.history.now())
 	c.note("freeing the disk of %v", victim)
 	c.check(os.Remove(victim.ballast()))
+}
+
+var clockJumps = []time.Duration{5 * time.Second, 2 * time.Minute, 25 * time.Hour}
+
+// jumpClock moves a clock in either direction and then back. Half of the time, the primary is killed while the clocks disagree.
+func jumpClock(c *cluster, victim *node) {
+	jump := clockJumps[c.random.IntN(len(clockJumps))] * time.Duration(1-2*c.random.IntN(2))
+	c.note("moving the clock of %v by %v", victim, jump)
+	c.check(victim.setClock(jump))
+	c.await("the clock to jump", failoverPatience, func() error {
+		var now time.Time
+		err := victim.ask(c.ctx, "SELECT clock_timestamp()", &now)
+		if err == nil && (time.Until(now)-jump).Abs() > 2*time.Second {
+			err = fmt.Errorf("%v has the time %v", victim, now)
+		}
+		return err
+	})
+	c.hold()
+	if c.random.IntN(2) == 0 {
+		c.awaitWhole()
+		kill(c, c.primary)
+		c.awaitWhole()
+	}
+	c.note("correcting the clock of %v", victim)
+	c.check(victim.setClock(0))
 }
 
 // ---------------------------------------------------------------- several at once

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 	"unsafe"
 )
 
@@ -92,11 +93,20 @@ func (m machine) clientCommand(program string, arguments ...string) *exec.Cmd {
 
 func (m machine) commandIn(network, program string, arguments []string) *exec.Cmd {
 	boot := []string{"--net=" + network, "sh", "-c", bootScript, "sh", m.root, m.base + "/view", m.disk(),
-		fmt.Sprintf("%d:%d", m.uid, m.gid), programs + program}
+		fmt.Sprintf("%d:%d", m.uid, m.gid), "env", "LD_PRELOAD=/srv/disk_faults.so", "PAXOSKV_DISK_FAULTS=/srv/" + m.faultsFile(), programs + program}
 	command := exec.Command("nsenter", append(boot, arguments...)...)
 	command.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "HOME=/srv/data"}
 	command.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWIPC}
 	return command
+}
+
+// ---------------------------------------------------------------- the clock
+
+func (m machine) faultsFile() string { return fmt.Sprintf("faults%d", m.number) }
+
+// setClock puts the clock of PostgreSQL's timestamps and timeouts that far ahead of the real one.
+func (m machine) setClock(ahead time.Duration) error {
+	return shell(`echo "clock $2" >"$1.new"; chmod 644 "$1.new"; mv "$1.new" "$1"`, m.base+"/view/"+m.faultsFile(), strconv.Itoa(int(ahead.Seconds())))
 }
 
 // ---------------------------------------------------------------- the network
