@@ -31,11 +31,19 @@ static const char nodes[] =
 	"(node_id),"
 	" @paxos_status() AS s WHERE n.state <> 'leaving') ";
 
+static bool lacks_password(struct setup *setup)
+{
+	const PGresult *row = sql_try(&setup->local, READ_CREDENTIAL, "password");
+
+	return row != NULL && first_value(row)[0] == '\0';
+}
+
 /* In a cluster that was set up by hand, the new primary may be out of reach after the switchover.  Stopping halfway would be worse than having no lock. */
 static bool try_lock(struct setup *setup, bool may_fail)
 {
 	struct connection *primary = shared_try_writable(setup);
-	bool is_held = primary != NULL ? shared_lock(primary, true, may_fail) : has_begun_switchover;
+	bool is_held = primary != NULL ? shared_lock(primary, true, may_fail)
+								   : has_begun_switchover && lacks_password(setup);
 
 	connection_pin(&setup->local, -1);
 	if (is_held)
