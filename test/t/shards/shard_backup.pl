@@ -259,6 +259,7 @@ restore_first("$directory/first.pxb", 'a');
 is($store->try('b', "SET ROLE app; SELECT paxos_get('$_', 'docs')")->{state}, '42501', "... and a later restriction still protects key $_")
   for qw(changed kept);
 my $token = $store->query('a', $lock);
+my ($first_address, $old_id) = ($store->addresses('a'), $store->query('a', 'SELECT paxos_request_id(expires => true)'));
 my $replaced = restore_first("$directory/alone.pxb", 'b');
 is($store->query('a', q{SELECT paxoskv.owns('docs', 'changed')}), 'f', '... and leaves the ranges of the later shard alone');
 cmp_ok($store->query('a', $lock), '>', $token, '... and its fencing tokens rise even after a second restore');
@@ -267,5 +268,11 @@ $store->query('a', q{SELECT paxos_put('k', 'new')});
 $replaced->start(1);
 $replaced->comes_to_show(1, 'SELECT state FROM paxoskv.stat_shard', 'detached', 'a replaced first shard that comes back detaches itself');
 is($store->query('b', q{SELECT paxos_get('k')}), 'new', '... and the other shard stays with its replacement');
+
+$store->shard('a')->stop(1);
+$store->query('b', "SELECT paxos_add_shard('a', '$first_address')");
+my $put = "SELECT paxos_put('k', 'again', request_id => %s)";
+is($replaced->try(1, sprintf $put, "'$old_id'")->{state}, '72KV1', 'if it takes its place back, it refuses an ID that the replacement may have applied');
+ok($replaced->try(1, sprintf $put, 'paxos_request_id(expires => true)')->{ok}, '... but not a new one');
 
 done_testing();

@@ -14,7 +14,7 @@
  *	 shard/floor           the revision at which the last reattached shard of the store has continued, in decimal (N14)
  *	 shard/intent/<name>   the home's name, a space, and the shard's part of the command in hexadecimal; only apply writes it
  *	 shard/record/<name>   the branch that was decided, and the names of the other shards
- *	 shard/takeover        in decimal, the first revision of this shard after its latest range was released by the former owner (O7)
+ *	 shard/takeover        the revision, in decimal, from which this shard has had all its ranges; a move or a reattachment sets it (O7)
  *	 shard/generation      empty; decisions require its revision (N7)
  *	 shard/pause           empty; prepares require it to be absent (N3)
  *	 shard/hold/moves      a backup's token; releases require it to be absent (N18)
