@@ -137,12 +137,13 @@ func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, a
 			}
 		}
 		rows.Close()
-		isInDoubt = isInDoubt || conn.isInDoubt(rows.Err())
+		// The caller may have used its ID before.
+		isInDoubt = isInDoubt || conn.isInDoubt(rows.Err()) || (isGiven && hasState(rows.Err(), idExpired))
 		return rows.Err()
 	}
 	err = c.call(ctx, func(ctx context.Context, conn *connection) error {
 		err := try(ctx, conn)
-		for renewals := 0; renewals < renewalsMax && hasState(err, idExpired) && !isInDoubt && !isGiven; renewals++ {
+		for renewals := 0; renewals < renewalsMax && hasState(err, idExpired) && !isInDoubt; renewals++ {
 			requestID = ""
 			err = try(ctx, conn)
 		}

@@ -212,8 +212,10 @@ class Client {
           try {
             return await connection.value(sql, ...values, requestId);
           } catch (error) {
-            isInDoubt ||= connection.isInDoubt(error);
-            if (isInDoubt || isGiven || !hasState(error, ID_EXPIRED) || renewals === RENEWALS_MAX) throw error;
+            const hasExpired = hasState(error, ID_EXPIRED);
+            // The caller may have used its ID before.
+            isInDoubt ||= connection.isInDoubt(error) || (hasExpired && isGiven);
+            if (isInDoubt || !hasExpired || renewals === RENEWALS_MAX) throw error;
             requestId = undefined;
           }
         }

@@ -213,8 +213,10 @@ class Client:
                 try:
                     return connection.value(sql, *parameters, request_id)
                 except psycopg.Error as error:
-                    is_in_doubt |= _is_in_doubt(error)
-                    if is_in_doubt or is_given or error.sqlstate != _ID_EXPIRED or renewals == _RENEWALS_MAX:
+                    has_expired = error.sqlstate == _ID_EXPIRED
+                    # The caller may have used its ID before.
+                    is_in_doubt |= _is_in_doubt(error) or (has_expired and is_given)
+                    if is_in_doubt or not has_expired or renewals == _RENEWALS_MAX:
                         raise
                     request_id = None
 

@@ -35,10 +35,11 @@ struct attempts
 	struct connection *connection;
 	const struct statement *statement;
 	int64_t timeout_ms;
-	int64_t until;   /* when no further one begins */
-	int64_t each_ms; /* NEVER: as long as there is time */
-	bool uncertain;  /* one of them may have been applied */
-	bool was_sent;   /* so its request ID must not change any more */
+	int64_t until;    /* when no further one begins */
+	int64_t each_ms;  /* NEVER: as long as there is time */
+	bool uncertain;   /* one of them may have been applied */
+	bool was_sent;    /* so its request ID must not change any more */
+	bool has_expired; /* that ID, according to the last attempt */
 	PGresult *result;
 };
 
@@ -271,9 +272,9 @@ static enum verdict send_with_id(struct attempts *attempts, int64_t until, bool 
 		verdict = exchange(attempts, until, interrupted);
 		if (verdict == LOST && attempts->statement->effect != EFFECT_NONE)
 			attempts->uncertain = true;
-		if (verdict != REFUSED || strcmp(attempts->connection->sqlstate, "72KV1") != 0 ||
-			!makes_own_id(attempts->statement) || attempts->uncertain || *interrupted ||
-			renewals == RENEWALS_MAX)
+		attempts->has_expired = verdict == REFUSED && strcmp(attempts->connection->sqlstate, "72KV1") == 0;
+		if (!attempts->has_expired || !makes_own_id(attempts->statement) || attempts->uncertain ||
+			*interrupted || renewals == RENEWALS_MAX)
 			return verdict;
 		connection_forgive(attempts->connection);
 		attempts->was_sent = false;
@@ -355,8 +356,9 @@ static enum verdict try_all(struct attempts *attempts)
 static enum exit_status settle(struct attempts *attempts)
 {
 	const struct statement *write = attempts->statement;
+	bool may_be_repeated = write->own_id && !attempts->has_expired;
 	struct statement question = {.query = {"SELECT outcome FROM @paxos_outcome($1, give_up => $2::boolean)",
-										   {write->request_id, write->own_id ? "false" : "true"},
+										   {write->request_id, may_be_repeated ? "false" : "true"},
 										   2}};
 	struct attempts asked = {.connection = attempts->connection,
 							 .statement = &question,
@@ -391,6 +393,8 @@ static void say_what_is_known(const struct attempts *attempts, enum verdict verd
 		complain("stopped waiting for the change, which continues if it had started\n"
 				 "HINT:  \"paxosctl shards\" and \"paxosctl ranges\" show its progress. Repeat the command "
 				 "to wait again.");
+	else if (status == EXIT_UNKNOWN && attempts->has_expired)
+		complain("it is not known whether an earlier attempt applied the write");
 	else if (status == EXIT_UNKNOWN && statement->own_id)
 		complain("it is not known whether the write was applied, now or by an earlier call with the same "
 				 "request ID\n"
@@ -415,7 +419,7 @@ static enum exit_status conclude(struct attempts *attempts, enum verdict verdict
 	enum exit_status status = EXIT_NOT_DONE;
 
 	/* of an id of the user's own there may have been other calls */
-	if (attempts->uncertain || (statement->own_id && verdict != REFUSED) ||
+	if (attempts->uncertain || (statement->own_id && (verdict != REFUSED || attempts->has_expired)) ||
 		((statement->effect == EFFECT_MEMBERS || statement->effect == EFFECT_SHARDS) && verdict == STOPPED))
 		status = statement->effect == EFFECT_WRITE ? settle(attempts) : EXIT_UNKNOWN;
 	for (int i = 0; i < troubles.count && status != EXIT_DONE; i++)

@@ -126,12 +126,15 @@ void request_id_note_refusal(const char *shard)
 /* The error names the shard in a field, because it may reach the client's session through another shard. */
 pg_noreturn static void refuse_expired(const char *shard, const char *cause)
 {
-	ereport(ERROR,
-			(errcode(ERRCODE_REQUEST_ID_EXPIRED), errmsg("the request ID has expired"),
-			 errdetail("This attempt was not applied, but an earlier one may have been. %s", cause),
-			 errhint("If an earlier attempt has an unknown outcome, read the data to see whether it took "
-					 "effect. To run the write again, get a new request ID."),
-			 shard != NULL ? err_generic_string(PG_DIAG_CONSTRAINT_NAME, shard) : 0));
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_REQUEST_ID_EXPIRED), errmsg("the request ID has expired"),
+		 errdetail("This attempt was not applied, but an earlier one may have been, or may be later. %s",
+				   cause),
+		 errhint(
+			 "If an earlier attempt has an unknown outcome, first call paxos_outcome() with give_up => true, "
+			 "and read the data if that cannot tell. To run the write again, get a new request ID."),
+		 shard != NULL ? err_generic_string(PG_DIAG_CONSTRAINT_NAME, shard) : 0));
 }
 
 /* This follows the lookup, so an ID that is dropped in between is refused too.  From the lookup on, O3 covers the command. */

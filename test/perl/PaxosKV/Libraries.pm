@@ -166,7 +166,7 @@ sub expired_ids
 	my @hopeless = start('hopeless', 'write', 'SELECT misbehave(length($1::text)) AS request_id', [ url($head, 'expired') ], node_timeout => 60);
 	each_is([ finish(@renewed) ], 'value 1', 'a request ID that has expired before its first attempt is replaced');
 	each_is([ finish(@hopeless) ], 'error 72KV1', '... but not forever');
-	each_is([ finish(@given) ], 'error 72KV1', "... or if it is the caller's");
+	each_is([ finish(@given) ], qr/^unknown given/, "... or if it is the caller's, who may have used it before");
 	each_is([ finish(@late) ], qr/^unknown \S+$/, '... or after a lost reply');
 	each_is(values_of('late'), 1, '... which would repeat the write');
 	return;

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Ctl;
 use Test::More;
 
 my $kept = 100_000;
@@ -45,9 +46,10 @@ is($cluster->query(1, 'SELECT request_count, newest_dropped FROM paxoskv.state')
 is(put(4), $slots{4}, 'one that is remembered has its first result');
 is($cluster->query(1, "SELECT outcome FROM paxos_outcome('id 3')"), 'unknown', 'of one that is forgotten nothing is known');
 is(put_with($expiring)->{state}, '72KV1', 'an ID that expires is refused if it is older than a forgotten one');
-is(put_with($lasting)->{out}, 1, '... unlike an ordinary one');
+is((PaxosKV::Ctl->new($cluster)->run(qw(put k v --request-id), $expiring))[0], 3, '... for which paxosctl reports an unknown outcome');
+is(put_with($lasting)->{out}, 1, 'an ordinary ID is not refused');
 $expiring = $cluster->query(1, 'SELECT paxos_request_id(expires => true)');
-is(put_with($expiring)->{out} . put_with($expiring)->{out}, 22, '... or a new one, which takes effect once');
+is(put_with($expiring)->{out} . put_with($expiring)->{out}, 22, '... nor is a new one, which takes effect once');
 
 change_unprotected("DELETE FROM paxoskv.requests WHERE request_id LIKE 'filler %'",
 	"UPDATE paxoskv.state SET request_count = request_count - $fillers");
