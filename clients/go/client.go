@@ -114,13 +114,13 @@ func Write[T any](ctx context.Context, c *Client, sql string, args ...any) (T, e
 	return WriteWithID[T](ctx, c, "", sql, args...)
 }
 
-// WriteWithID is [Write] with a request ID of the caller's.
+// WriteWithID is [Write] with a request ID of the caller's.  Any failure of the write is then an [UnknownOutcomeError].
 func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, args ...any) (result T, err error) {
 	// Otherwise the ID might land in another argument, such as the partition.
 	if !strings.Contains(strings.ToLower(sql), "request_id") {
 		return result, errors.New("the statement must pass its last parameter as request_id")
 	}
-	isInDoubt, isGiven := false, requestID != ""
+	isInDoubt := requestID != "" // The caller may have used its ID before.
 	try := func(ctx context.Context, conn *connection) error {
 		if requestID == "" {
 			// Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
@@ -137,8 +137,7 @@ func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, a
 			}
 		}
 		rows.Close()
-		// The caller may have used its ID before.
-		isInDoubt = isInDoubt || conn.isInDoubt(rows.Err()) || (isGiven && hasState(rows.Err(), idExpired))
+		isInDoubt = isInDoubt || conn.isInDoubt(rows.Err())
 		return rows.Err()
 	}
 	err = c.call(ctx, func(ctx context.Context, conn *connection) error {

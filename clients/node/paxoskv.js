@@ -202,8 +202,7 @@ class Client {
   async write(sql, values = [], { requestId } = {}) {
     // Otherwise the ID might land in another argument, such as the partition.
     if (!/request_id/i.test(sql)) throw new TypeError('the statement must pass its last parameter as request_id => ...');
-    const isGiven = Boolean(requestId);
-    let isInDoubt = false;
+    let isInDoubt = Boolean(requestId); // The caller may have used its ID before.
     try {
       return await this.#call(async (connection) => {
         for (let renewals = 0; ; renewals++) {
@@ -212,10 +211,8 @@ class Client {
           try {
             return await connection.value(sql, ...values, requestId);
           } catch (error) {
-            const hasExpired = hasState(error, ID_EXPIRED);
-            // The caller may have used its ID before.
-            isInDoubt ||= connection.isInDoubt(error) || (hasExpired && isGiven);
-            if (isInDoubt || !hasExpired || renewals === RENEWALS_MAX) throw error;
+            isInDoubt ||= connection.isInDoubt(error);
+            if (isInDoubt || !hasState(error, ID_EXPIRED) || renewals === RENEWALS_MAX) throw error;
             requestId = undefined;
           }
         }

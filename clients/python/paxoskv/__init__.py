@@ -203,7 +203,7 @@ class Client:
         has written nothing."""
         if "request_id" not in sql.lower():  # Otherwise the ID might land in another argument, such as the partition.
             raise ValueError("the statement must pass its last parameter as request_id => ...")
-        is_in_doubt, is_given = False, bool(request_id)
+        is_in_doubt = bool(request_id)  # The caller may have used its ID before.
 
         def attempt(connection: _Connection) -> Any:
             nonlocal request_id, is_in_doubt
@@ -213,10 +213,8 @@ class Client:
                 try:
                     return connection.value(sql, *parameters, request_id)
                 except psycopg.Error as error:
-                    has_expired = error.sqlstate == _ID_EXPIRED
-                    # The caller may have used its ID before.
-                    is_in_doubt |= _is_in_doubt(error) or (has_expired and is_given)
-                    if is_in_doubt or not has_expired or renewals == _RENEWALS_MAX:
+                    is_in_doubt |= _is_in_doubt(error)
+                    if is_in_doubt or error.sqlstate != _ID_EXPIRED or renewals == _RENEWALS_MAX:
                         raise
                     request_id = None
 

@@ -163,12 +163,14 @@ sub expired_ids
 	my @renewed = start('renewed', 'write', $write =~ s/KIND/renewed/gr, [ url($head) ], node_timeout => 60);
 	my @given = start('given', 'write', $write =~ s/KIND/given/gr, [ url($head) ], node_timeout => 60, request_ids => [ map { "given $_" } @languages ]);
 	my @late = start('late', 'write', 'SELECT misbehave(' . increment('late') . ')', [ url($head, 'silent'), url($follower, 'expired') ], node_timeout => 5);
+	my @denied = start('denied', 'write', 'SELECT misbehave(length($1::text)) AS request_id', [ url($head, 'denied') ], request_ids => [ map { "denied $_" } @languages ]);
 	my @hopeless = start('hopeless', 'write', 'SELECT misbehave(length($1::text)) AS request_id', [ url($head, 'expired') ], node_timeout => 60);
 	each_is([ finish(@renewed) ], 'value 1', 'a request ID that has expired before its first attempt is replaced');
 	each_is([ finish(@hopeless) ], 'error 72KV1', '... but not forever');
 	each_is([ finish(@given) ], qr/^unknown given/, "... or if it is the caller's, who may have used it before");
 	each_is([ finish(@late) ], qr/^unknown \S+$/, '... or after a lost reply');
 	each_is(values_of('late'), 1, '... which would repeat the write');
+	each_is([ finish(@denied) ], qr/^unknown denied/, "no other error is definite either with an ID of the caller's");
 	return;
 }
 
