@@ -18,6 +18,7 @@
 
 #include "pg_compat.h"
 #include "store/catalog/store_tables.h"
+#include "store/client/members.h"
 #include "store/client/request.h"
 #include "store/client/request_history.h"
 #include "store/shared/clock.h"
@@ -281,6 +282,15 @@ uint32 client_node_of_session(uint64 session)
 }
 
 /* O5, by id. */
+/* O5: a dump has the effects of earlier writes, but not their request IDs.  A backup lacks the IDs that were used after it. */
+static bool continues_another_cluster(void)
+{
+	MembersView *view = palloc(sizeof(*view));
+
+	client_copy_members(view);
+	return view->config.base.slot > 0;
+}
+
 static ClientOutcome request_outcome(const char *request_id, uint32 length, uint64 *revision)
 {
 	struct remembered remembered;
@@ -292,7 +302,8 @@ static ClientOutcome request_outcome(const char *request_id, uint32 length, uint
 		*revision = remembered.revision;
 		return CLIENT_APPLIED;
 	}
-	return remembered.kind == REMEMBERED_GIVEN_UP ? CLIENT_NOT_APPLIED : CLIENT_UNKNOWN;
+	return remembered.kind == REMEMBERED_GIVEN_UP && !continues_another_cluster() ? CLIENT_NOT_APPLIED
+																				  : CLIENT_UNKNOWN;
 }
 
 static uint64 read_newest_dropped(uint64 otherwise)

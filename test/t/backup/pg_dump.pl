@@ -99,6 +99,8 @@ is($new->query(1, "SELECT paxos_cas_revision('changed', (SELECT revision FROM pa
 cmp_ok($new->query(1, 'SELECT first_slot FROM paxos_status()'), '>', $old_token, 'the log begins behind them');
 is($new->query(1, "SELECT outcome FROM paxos_outcome('an id')"), 'unknown', 'request ids were left behind');
 is($new->try(1, "SELECT paxos_put('retried', 'x', request_id => '$old_id')")->{state}, '72KV1', '... so one that expires is refused');
+is($new->query(1, "SELECT outcome FROM paxos_outcome('$_', give_up => true)"), 'unknown', '... and an old one is never called not applied') for 'an id', $old_id;
+is($new->query(1, 'SELECT outcome FROM paxos_outcome(paxos_request_id(), give_up => true)'), 'not applied', '... unlike a new one');
 isnt($new->status(1, 'cluster_id'), $old->status($id, 'cluster_id'), 'it is another cluster');
 is($new->agreeing(2), 3, 'all rows were recounted, and agree');
 
