@@ -281,8 +281,7 @@ uint32 client_node_of_session(uint64 session)
 	return found != NULL && found->open ? found->node_id : 0;
 }
 
-/* O5, by id. */
-/* O5: a dump has the effects of earlier writes, but not their request IDs.  A backup lacks the IDs that were used after it. */
+/* A dump has the effects of earlier writes, but not their request IDs.  A backup lacks the IDs that were used after it. */
 static bool continues_another_cluster(void)
 {
 	MembersView *view = palloc(sizeof(*view));
@@ -291,6 +290,7 @@ static bool continues_another_cluster(void)
 	return view->config.base.slot > 0;
 }
 
+/* O5, by id. */
 static ClientOutcome request_outcome(const char *request_id, uint32 length, uint64 *revision)
 {
 	struct remembered remembered;
