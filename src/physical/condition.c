@@ -14,7 +14,6 @@
 #include "postmaster/postmaster.h"
 #include "replication/slot.h"
 #include "storage/fd.h"
-#include "utils/timestamp.h"
 #include "utils/varlena.h"
 
 #include "base/host_port.h"
@@ -84,7 +83,7 @@ static uint32 measure_standby(uint64 *lag_ms)
 	return pg_atomic_read_u32(&physical_board->is_cloning) != 0 ? VITAL_CLONES : 0;
 }
 
-static bool has_unarchived_file(time_t ready_since)
+static bool has_unarchived_file(pg_time_t ready_since)
 {
 	DIR *directory = AllocateDir(ARCHIVE_STATUS);
 	struct stat status;
@@ -100,26 +99,40 @@ static bool has_unarchived_file(time_t ready_since)
 }
 
 /*
- * The statistics can outlast a restart, so only failures since the promotion count.  They miss a command that hangs, is killed or
- * cannot be found, which shows only in the files that wait.
+ * The statistics can outlast a restart, and their timestamps lie in the future after the clock was set back.  So this goes by changes of
+ * their counters since the promotion.  Those miss a command that hangs, is killed or cannot be found, which shows only in the files that wait.
  */
-static bool archiving_fails(TimestampTz promoted_at)
+static bool archiving_fails(void)
 {
+	static PgStat_ArchiverStats seen;
 	static uint64 checked_ms = 0;
+	static uint64 archived_ms = 0;
+	static bool has_failed = false;
 	static bool fails = false;
-	time_t overdue = time(NULL) - ARCHIVE_STALL_S;
 	PgStat_ArchiverStats stats;
 
 	if (!XLogArchivingActive() || clock_ms() < checked_ms + ARCHIVE_CHECK_MS)
 		return fails;
-	checked_ms = clock_ms();
 	stats = *pgstat_fetch_stat_archiver();
 	pgstat_clear_snapshot();
-	if (stats.last_failed_timestamp > Max(stats.last_archived_timestamp, promoted_at))
-		fails = has_unarchived_file(time(NULL));
+	if (checked_ms == 0)
+		seen = stats;
+	checked_ms = clock_ms();
+	if (stats.archived_count != seen.archived_count)
+	{
+		/* A count of zero means that the statistics were reset. */
+		archived_ms = stats.archived_count > 0 ? checked_ms : 0;
+		has_failed = stats.failed_count > seen.failed_count &&
+					 stats.last_failed_timestamp > stats.last_archived_timestamp;
+	}
 	else
-		fails =
-			timestamptz_to_time_t(stats.last_archived_timestamp) <= overdue && has_unarchived_file(overdue);
+		has_failed |= stats.failed_count > seen.failed_count;
+	seen = stats;
+	if (has_failed)
+		fails = has_unarchived_file(PG_INT64_MAX);
+	else
+		fails = checked_ms >= archived_ms + ARCHIVE_STALL_S * 1000 &&
+				has_unarchived_file(time(NULL) - ARCHIVE_STALL_S);
 	return fails;
 }
 
@@ -163,18 +176,16 @@ static bool listens_locally(void)
 
 void condition_measure(void)
 {
-	static TimestampTz promoted_at = 0;
 	VitalsBoard *board = &paxos_shared->state.vitals;
 	uint32 vitals = listens_locally() ? VITAL_LISTENS_LOCALLY : 0;
 	uint64 lag_ms = 0;
 
 	if (RecoveryInProgress())
 	{
-		promoted_at = GetCurrentTimestamp();
 		vitals |= measure_standby(&lag_ms) | (replay_is_held() ? VITAL_REPLAY_BLOCKED : 0);
 		vitals_measure();
 	}
-	else if (archiving_fails(Max(promoted_at, PgStartTime)))
+	else if (archiving_fails())
 		vitals |= VITAL_ARCHIVING_FAILS;
 	vitals |= access_own_vitals(physical_read_control());
 	if (disk_refuses_writes())
