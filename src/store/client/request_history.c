@@ -18,7 +18,6 @@
 
 #include "pg_compat.h"
 #include "store/catalog/store_tables.h"
-#include "store/client/members.h"
 #include "store/client/request.h"
 #include "store/client/request_history.h"
 #include "store/shared/clock.h"
@@ -284,10 +283,12 @@ uint32 client_node_of_session(uint64 session)
 /* A dump has the effects of earlier writes, but not their request IDs.  A backup lacks the IDs that were used after it. */
 static bool continues_another_cluster(void)
 {
-	MembersView *view = palloc(sizeof(*view));
+	uint64 base_slot;
 
-	client_copy_members(view);
-	return view->config.base.slot > 0;
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	base_slot = paxos_shared->members.view.config.base.slot;
+	LWLockRelease(paxos_shared->status_lock);
+	return base_slot > 0;
 }
 
 /* O5, by id. */
