@@ -32,9 +32,16 @@ sub as_pod
 	return join '', run_command([ "$ENV{TESTDIR}/docker/$command[0]", @command[ 1 .. $#command ] ]);
 }
 
+# The script does nothing while the node has no quorum, as at the start of an epoch.  So this repeats it, as the entry point does.
+sub pod_comes_to_have
+{
+	my ($settings, $expected, $what) = @_;
+	eval { $cluster->wait_for($what, sub { as_pod($settings, qw(members options)); $cluster->query(4, $options) eq $expected }) } or diag($@);
+	return $cluster->comes_to_show(4, $options, $expected, $what);
+}
+
 my %pod = (PAXOSKV_VOTERS => 4, PAXOSKV_MACHINE => 'm', PAXOSKV_ZONE_LABEL => 'z', PAXOSKV_PREFERRED_ZONE => 'm-z');
-as_pod(\%pod, qw(members options));
-$cluster->comes_to_show(4, $options, 'voter|m-z|1', 'a pod sets its own options');
+pod_comes_to_have(\%pod, 'voter|m-z|1', 'a pod sets its own options');
 is(as_pod(\%pod, qw(members options)), '', '... once');
 
 paxosctl(qw(write-quorum 2));
@@ -47,8 +54,7 @@ $cluster->wait_for_leader(not => 1);
 paxosctl(qw(write-quorum majority));
 is(paxosctl('write-quorum'), '4|3|3|', '... and resets it');
 
-as_pod({ PAXOSKV_VOTERS => 3 }, qw(members options));
-$cluster->comes_to_show(4, $options, 'replica|m-z|1', 'a pod beyond the number of voters becomes a replica');
+pod_comes_to_have({ PAXOSKV_VOTERS => 3 }, 'replica|m-z|1', 'a pod beyond the number of voters becomes a replica');
 
 # Version 0.3.0 of the extension lacks paxos_alter_node(), so the database's owner can create a function of that name.
 my $old = PaxosKV::Cluster->new(nodes => 1);
