@@ -24,7 +24,7 @@ var (
 	refused = []string{"25006", "40001", "53000", "53100", "55000", "57014", "XX000", "XX001"}
 )
 
-// With shards, even a new request ID can have expired.  It is replaced so many times, unless an attempt is in doubt.
+// With shards, even a new request ID can have expired.  A write replaces it, unless an attempt is in doubt.
 const (
 	idExpired   = "72KV1"
 	renewalsMax = 10

@@ -27,7 +27,7 @@ _log = logging.getLogger(__name__)
 _IN_DOUBT = {"08006", "08P01", "40003", "57P01", "57P02", "57P03"}
 # After these it was not, but another attempt may succeed.  A standby answers 25006 to a role that it does not relay.
 _REFUSED = {"25006", "40001", "53000", "53100", "55000", "57014", "XX000", "XX001"}
-# With shards, even a new request ID can have expired.  It is replaced so many times, unless an attempt is in doubt.
+# With shards, even a new request ID can have expired.  A write replaces it, unless an attempt is in doubt.
 _ID_EXPIRED = "72KV1"
 _RENEWALS_MAX = 10
 # The limit on concurrent reads and writes, and on idle connections.

@@ -39,7 +39,7 @@ struct attempts
 	int64_t each_ms;  /* NEVER: as long as there is time */
 	bool uncertain;   /* one of them may have been applied */
 	bool was_sent;    /* so its request ID must not change any more */
-	bool has_expired; /* that ID, according to the last attempt */
+	bool has_expired; /* the last attempt was refused because that ID has expired */
 	PGresult *result;
 };
 
