@@ -639,6 +639,21 @@ sub restart_with
 	return $self->start(@ids);
 }
 
+# No setting lowers the number of request IDs that a cluster remembers, so this edits the stored configuration of a cluster of one
+# while paxoskv is not loaded.
+sub keep_request_ids
+{
+	my ($self, $count) = @_;
+	my $node = $self->node(1);
+	$self->query(1, q{SELECT paxos_delete('k')});    # forms the cluster
+	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''");
+	$node->restart;
+	$self->query(1, sprintf q{UPDATE paxoskv.state SET config = overlay(config PLACING '\x%02x000000' FROM 26)}, $count);
+	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'");
+	$node->restart;
+	return $self->wait_until_formed;
+}
+
 # Of a server whose disk calls can be made to fail, or whose links can be cut.
 sub environment
 {

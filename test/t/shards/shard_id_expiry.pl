@@ -9,18 +9,7 @@ use Test::More;
 
 my $kept = 20;
 my $store = PaxosKV::Shards->new(shards => 2, join => 0);
-
-# No setting lowers the number of IDs that a cluster remembers, so this edits its stored configuration while paxoskv is not loaded.
-for my $name ($store->names)
-{
-	my $node = $store->shard($name)->node(1);
-	$store->query($name, "SELECT paxos_put('first', 'x'), paxos_delete('first')");
-	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''");
-	$node->restart;
-	$store->query($name, sprintf q{UPDATE paxoskv.state SET config = overlay(config PLACING '\x%02x000000' FROM 26)}, $kept);
-	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'");
-	$node->restart;
-}
+$store->shard($_)->keep_request_ids($kept) for $store->names;
 
 sub new_id { return $store->query($_[0] // 'a', 'SELECT paxos_request_id(expires => true)'); }
 

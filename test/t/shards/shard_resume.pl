@@ -21,17 +21,7 @@ sub expire_ids
 	return on('a', "SELECT count(paxos_put('k', '', '$partition', gen_random_uuid()::text)) FROM generate_series(1, 6 * $kept)");
 }
 
-# Only a server without paxoskv lets us lower the number of IDs in the stored configuration.
-for my $cluster (map { $store->shard($_) } $store->names)
-{
-	$cluster->query(1, q{SELECT paxos_delete('k')});    # forms the cluster
-	$cluster->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = ''");
-	$cluster->node(1)->restart;
-	$cluster->query(1, sprintf q{UPDATE paxoskv.state SET config = overlay(config PLACING '\x%02x000000' FROM 26)}, $kept);
-	$cluster->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'");
-	$cluster->node(1)->restart;
-	$cluster->wait_until_formed;
-}
+$store->shard($_)->keep_request_ids($kept) for $store->names;
 
 my $unsharded_id;
 subtest 'outcomes without shards' => sub {
