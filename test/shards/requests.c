@@ -61,7 +61,8 @@ void remember_request(struct shard *shard, int id, struct remembered remembered)
 /* O7 */
 bool may_be_forgotten(const struct shard *shard, const struct transaction *transaction)
 {
-	const struct row *takeover = find_row(shard, SHARD_TAKEOVER);
+	uint64_t own = row_revision(shard, SHARD_OWN);
+	uint64_t generation = row_revision(shard, SHARD_GENERATION);
 	int number = shard_number(shard->name);
 	uint64_t made_at = transaction->made_at[number];
 
@@ -69,7 +70,7 @@ bool may_be_forgotten(const struct shard *shard, const struct transaction *trans
 		planted != BUG_revision_of_other_cluster)
 		return true;
 	return (made_at < shard->newest_dropped && planted != BUG_forgotten_id_accepted) ||
-		   (takeover != NULL && made_at < (uint64_t) value_of(takeover->value.data, takeover->value.length));
+		   (made_at < own && made_at < generation && planted != BUG_takeover_ignored);
 }
 
 /* A result replaces "given up", which only said that this shard had not seen the command. */

@@ -398,7 +398,7 @@ static void say_what_is_known(const struct attempts *attempts, enum verdict verd
 	else if (status == EXIT_UNKNOWN && statement->own_id)
 		complain("it is not known whether the write was applied, now or by an earlier call with the same "
 				 "request ID\n"
-				 "HINT:  Repeat the call. The request ID makes it idempotent.");
+				 "HINT:  Repeat the call, unless its ID was given up. The request ID makes it idempotent.");
 	else if (status == EXIT_UNKNOWN && statement->effect == EFFECT_WRITE)
 		complain("it is not known whether the write was applied\n"
 				 "HINT:  Once a majority of the nodes is reachable, run: paxosctl outcome %s",

@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "lib/stringinfo.h"
+#include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "base/state_hash.h"
@@ -102,14 +103,29 @@ bool request_id_is_made_after(TextArgument id, const struct shard_directory *dir
 	return reached != 0 && reached <= PG_INT64_MAX && reached >= revision;
 }
 
+/*
+ * Returns a revision that is no older than this shard's last takeover or reattachment.  In every version, those rewrite both rows.  Each row is
+ * also rewritten for other reasons, so the older one is the closer bound.
+ */
+static uint64 last_takeover(void)
+{
+	Relation table = shard_begin_snapshot();
+	uint64 own = shard_row_read(SHARD_OWN, GetActiveSnapshot()).revision;
+	uint64 generation = shard_row_read(SHARD_GENERATION, GetActiveSnapshot()).revision;
+	uint64 revision = Min(own, generation) + shard_offset_read(GetActiveSnapshot());
+
+	shard_end_snapshot(table);
+	return revision;
+}
+
 /* O7: the former owner of a range may have forgotten any ID that is older than the takeover. */
 static bool may_be_forgotten(TextArgument id)
 {
 	uint64 horizon = client_newest_dropped_request();
 	const char *rest = pnstrdup(id.data, id.length);
+	uint64 takeover = shard_state() != NULL ? last_takeover() : 0;
 
-	if (shard_state() != NULL)
-		horizon = Max(horizon, strtou64(shard_row_read(SHARD_TAKEOVER, NULL).value.data, NULL, 10));
+	horizon = Max(horizon, takeover);
 	if (request_id_is_made_after(id, NULL, 0, horizon))
 		return false;
 	/* A restore can lose IDs too.  But revision 0 is from before the ID's cluster had an identity. */

@@ -98,8 +98,19 @@ $store->query('b', 'ALTER EXTENSION paxoskv UPDATE');
 work('only the second shard new');
 is($store->query('b', q{SELECT paxos_increment('n', 1, 'in a')}), 1, 'the old shard takes an increment');
 is($store->query('b', q{SELECT paxos_increment('n', 1, 'in a', paxos_request_id(expires => true))}), 2, '... and a request ID that expires');
+
+# O7: the source may have applied and forgotten this ID.  The destination's revisions are far ahead, so the move does not raise them.
+restart_with('a', "$ENV{TESTDIR}/released/0.6.0/pg");
+$store->query('a', q{SELECT paxos_put('filler', 'x', 'in a') FROM generate_series(1, 1000)});
+$store->query('b', q{SELECT paxos_move_range('b', 'moving')});
+$store->wait_until_settled;
+my $before_move = $store->query('b', 'SELECT paxos_request_id(expires => true)');
+$store->query('b', q{SELECT paxos_move_range('a', 'moving')});
+$store->wait_until_settled;
 restart_with('a');
 $store->query('a', 'ALTER EXTENSION paxoskv UPDATE');
+is($store->try('b', "SELECT paxos_put('late', 'x', 'moving', '$before_move')")->{state},
+	'72KV1', 'an upgraded shard refuses an ID from before a move that it made under 0.6.0');
 work('both shards new');
 $store->shard($_)->stop(1) for $store->names;
 
