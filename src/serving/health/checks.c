@@ -14,6 +14,7 @@
 #include "serving/health/physical_checks.h"
 #include "serving/term/replicator.h"
 #include "serving/term/term.h"
+#include "store/shared/configuration_board.h"
 #include "store/shared/settings.h"
 
 #define CERTIFICATE_WARNING_DAYS 30
@@ -348,6 +349,15 @@ static void check_restart(Checker *checker)
 	const Evidence *evidence = checker->evidence;
 	const NodeEvidence *node = checker->node;
 
+	if (configuration_awaits_promotion(&node->details.configuration))
+	{
+		report(checker, DEGRADED,
+			   psprintf("Node %u accepts no connections, because it has restarted to lower a setting, and "
+						"has not been promoted.",
+						node->id),
+			   "If \"paxosctl restart\" was interrupted, run it again.");
+		return;
+	}
 	for (const NodeEvidence *other = evidence->nodes; other < evidence->nodes + evidence->n_nodes; other++)
 	{
 		if (!has_configuration(node) || !has_configuration(other) ||

@@ -177,10 +177,11 @@ static bool copy_members(Member members[PAXOS_MAX_MEMBERS], int *n, uint64 asked
 	{
 		const NodeState *node = &board->nodes[*n];
 		bool answers = node->connected && node->vitals_answered >= asked;
+		bool can_read = answers && !configuration_awaits_promotion(&node->details.configuration);
 
 		members[*n] = (Member){node->node_id, answers && node->details.configuration.port != 0,
-							   answers && (!paxoskv_physical || node->node_id == (uint32) paxoskv_node_id ||
-										   (node->vitals & VITAL_STREAMS) != 0),
+							   can_read && (!paxoskv_physical || node->node_id == (uint32) paxoskv_node_id ||
+											(node->vitals & VITAL_STREAMS) != 0),
 							   node->details.configuration};
 		is_complete &= answers || !node->connected;
 	}
@@ -246,7 +247,8 @@ pg_noreturn static void refuse_concurrent_change(void)
 
 /*
  * CF2: returns NULL if no member objects.  A change must not depend on the standbys' verdicts, because it may be undoing one that has broken their
- * streams.  But a restart has no second check, and reaches every node that answers.
+ * streams.  But a restart has no second check, and reaches every node that answers.  One that awaits its promotion cannot give a verdict,
+ * and only a restart repairs it.  Its files were checked by the run that has left it in that state.
  */
 static const char *find_objection(uint64 proposal, bool is_restart)
 {
@@ -256,12 +258,13 @@ static const char *find_objection(uint64 proposal, bool is_restart)
 	for (const Member *member = members; member < members + n; member++)
 	{
 		bool has_checked = member->answers && member->report.checked == proposal;
+		bool must_check = is_restart && member->answers && !configuration_awaits_promotion(&member->report);
 
 		if (member->answers && member->report.checked > proposal)
 			refuse_concurrent_change();
 		if (has_checked && member->report.refusal[0] != '\0')
 			return psprintf("On node %u, %s", member->node_id, member->report.refusal);
-		if (!has_checked && (member->node_id == (uint32) paxoskv_node_id || (is_restart && member->answers)))
+		if (!has_checked && (member->node_id == (uint32) paxoskv_node_id || must_check))
 			return psprintf(member->is_checking ? "Node %u has not checked it in time; see paxos_health()"
 												: "Node %u cannot check it until it streams from the primary",
 							member->node_id);

@@ -27,6 +27,9 @@ typedef struct ConfigurationBoard
 	uint64 order_until_ms;
 } ConfigurationBoard;
 
+/* Whether a node has restarted without hot standby in order to lower settings.  It reads no tables until it is promoted or restarts again. */
+extern bool configuration_awaits_promotion(const struct configuration_report *report);
+
 extern ConfigurationBoard configuration_board_read(void);
 /* Has the configuration worker run if that slot is news.  After a reload, it runs in any case, unless there is nothing to install. */
 extern void configuration_board_note(uint64 slot, bool has_reloaded);

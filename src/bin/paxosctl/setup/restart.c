@@ -108,6 +108,9 @@ static void await_turn(struct setup *setup, const char *id)
 					   id);
 		if (try_lock(setup, true) && await_row(setup, text, id, NULL, 0) != NULL)
 			return;
+		/* If the lock was out of reach because the primary refuses the login, this reports that error. */
+		if (now_ms() >= until)
+			(void) shared_connect_for_change(setup);
 		shared_note_wait(until, is_first);
 	}
 }
