@@ -258,6 +258,7 @@ static void add_request_ids(struct command *command, const struct shard *source,
 static void add_takeover(struct command *command, const struct step *step)
 {
 	uint64_t least = step->source->revision + 1;
+	uint64_t after_release = planted == BUG_takeover_dated_by_source ? least : shards[step->me].revision + 1;
 	uint8_t *operand = shard_alloc(SHARD_RAISE_BYTES);
 
 	put_u64(operand, planted == BUG_revision_not_raised ? 0 : least);
@@ -266,6 +267,9 @@ static void add_takeover(struct command *command, const struct step *step)
 											  .operand = (const char *) operand,
 											  .operand_length = SHARD_RAISE_BYTES});
 	add_own_row(command, step->own, &step->move.span, step->own->name, least);
+	/* Every third takeover is that of version 0.6.0, which does not record it. */
+	if (least % 3 != 0)
+		add_operation(command, shard_row_put(SHARD_TAKEOVER, text_of_value((int) after_release)));
 	if (planted != BUG_takeover_keeps_generation)
 		add_operation(command, shard_row_put(SHARD_GENERATION, shard_text_of("")));
 }

@@ -58,11 +58,21 @@ void remember_request(struct shard *shard, int id, struct remembered remembered)
 	expire_oldest(shard);
 }
 
+static uint64_t last_takeover(const struct shard *shard)
+{
+	const struct row *takeover = find_row(shard, SHARD_TAKEOVER);
+	uint64_t own = row_revision(shard, SHARD_OWN);
+	uint64_t generation = row_revision(shard, SHARD_GENERATION);
+	uint64_t bound = own < generation ? own : generation;
+
+	if (takeover != NULL && (takeover->revision >= bound || planted == BUG_old_takeover_trusted))
+		return (uint64_t) value_of(takeover->value.data, takeover->value.length);
+	return planted == BUG_takeover_not_recorded ? 0 : bound;
+}
+
 /* O7 */
 bool may_be_forgotten(const struct shard *shard, const struct transaction *transaction)
 {
-	uint64_t own = row_revision(shard, SHARD_OWN);
-	uint64_t generation = row_revision(shard, SHARD_GENERATION);
 	int number = shard_number(shard->name);
 	uint64_t made_at = transaction->made_at[number];
 
@@ -70,7 +80,7 @@ bool may_be_forgotten(const struct shard *shard, const struct transaction *trans
 		planted != BUG_revision_of_other_cluster)
 		return true;
 	return (made_at < shard->newest_dropped && planted != BUG_forgotten_id_accepted) ||
-		   (made_at < own && made_at < generation && planted != BUG_takeover_ignored);
+		   made_at < last_takeover(shard);
 }
 
 /* A result replaces "given up", which only said that this shard had not seen the command. */

@@ -306,10 +306,18 @@ static struct operation raise_above(const ShardExport *export)
 		.kind = OPERATION_RAISE, .operand = (const char *) operand, .operand_length = SHARD_RAISE_BYTES};
 }
 
+/* O7: the source has released the range by now, so it cannot have applied a request ID that has this revision or a later one. */
+static struct operation record_takeover(void)
+{
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	return shard_row_put(SHARD_TAKEOVER,
+						 shard_text_of(psprintf(UINT64_FORMAT, client_applied_revision() + 1)));
+}
+
 /* Returns the operations of one of the source's commands, with room for a takeover's. */
 static struct operation *decode_imports(struct shard_text entry, uint32 *n)
 {
-	const uint32 room = 4 + ADVANCE_OPERATIONS;
+	const uint32 room = 5 + ADVANCE_OPERATIONS;
 	Command command = {0};
 	struct operation *operations =
 		entry.length > 0 ? shard_decode_command(entry, room, &command) : palloc(room * sizeof(*operations));
@@ -421,7 +429,7 @@ static bool renew_floors(Side *here, const Histories *histories, uint64 exported
 
 /*
  * A takeover also rewrites the generation.  Otherwise the decision of a coordinator that was suspended while this shard was removed
- * and added again could commit what the other shards have aborted.  O7 also dates the takeover by that row.
+ * and added again could commit what the other shards have aborted.
  */
 static bool import(Side *here, ShardExport *export, Histories *histories, bool takes_over)
 {
@@ -444,6 +452,7 @@ static bool import(Side *here, ShardExport *export, Histories *histories, bool t
 		export->move.state = MOVE_TAKEN_OVER;
 		operations[n++] = shard_row_require(POLICY_VERSION_KEY, histories->policy_revision);
 		operations[n++] = raise_above(export);
+		operations[n++] = record_takeover();
 		operations[n++] = assign(here, &here->move.span, here->shard->name, export->move.through + 1);
 		operations[n++] = shard_row_put(SHARD_GENERATION, shard_text_of(""));
 	}

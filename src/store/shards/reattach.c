@@ -227,6 +227,8 @@ static bool attach(const Reattachment *job, uint32 index, struct shard_map own, 
 	struct operation operations[] = {
 		shard_row_require(SHARD_SELF, shard_rows_find(job->rows[index].rows, SHARD_SELF).revision),
 		raise_to(revision),
+		/* O7: a cluster that takes its place back keeps its ID, and has not seen the request IDs that its replacement has applied. */
+		shard_row_put(SHARD_TAKEOVER, shard_text_of(psprintf(UINT64_FORMAT, revision))),
 		shard_row_put(SHARD_SELF, shard_self_encode(&self)),
 		shard_row_put(SHARD_GENERATION, shard_text_of("")),
 		shard_row_put(SHARD_REATTACHED, shard_text_of(psprintf(UINT64_FORMAT, plan->number))),

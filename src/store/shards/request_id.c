@@ -104,15 +104,20 @@ bool request_id_is_made_after(TextArgument id, const struct shard_directory *dir
 }
 
 /*
- * Returns a revision that is no older than this shard's last takeover or reattachment.  In every version, those rewrite both rows.  Each row is
- * also rewritten for other reasons, so the older one is the closer bound.
+ * Returns the revision of this shard's last takeover or reattachment, or a later one.  Version 0.6.0 does not record it, but every version rewrites
+ * the rows "own" and "generation" then.  If both are newer than the record, the older of them stands in for it.  That is less exact, because they
+ * also change for other reasons, and the offset may have grown since.
  */
 static uint64 last_takeover(void)
 {
 	Relation table = shard_begin_snapshot();
-	uint64 own = shard_row_read(SHARD_OWN, GetActiveSnapshot()).revision;
-	uint64 generation = shard_row_read(SHARD_GENERATION, GetActiveSnapshot()).revision;
-	uint64 revision = Min(own, generation) + shard_offset_read(GetActiveSnapshot());
+	Snapshot snapshot = GetActiveSnapshot();
+	ShardRow record = shard_row_read(SHARD_TAKEOVER, snapshot);
+	uint64 own = shard_row_read(SHARD_OWN, snapshot).revision;
+	uint64 generation = shard_row_read(SHARD_GENERATION, snapshot).revision;
+	uint64 slot = Min(own, generation);
+	uint64 revision =
+		record.revision >= slot ? strtou64(record.value.data, NULL, 10) : slot + shard_offset_read(snapshot);
 
 	shard_end_snapshot(table);
 	return revision;

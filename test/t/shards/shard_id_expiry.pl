@@ -62,6 +62,18 @@ is(increment('far', $remembered), 4, 'an ID that the source remembered returns i
 is(increment('far', $forgotten), '72KV1', 'one that it had forgotten is refused by the destination');
 is(increment('far', new_id('b')), 5, 'a new one is accepted there');
 
+# Each imported ID raises the destination's revision, which must not make its last takeover look more recent.
+move('small', 'b');
+forget_ids_in('far');
+my $before_copy = new_id('b');
+$store->query('b', $_) for q{ALTER SYSTEM SET paxoskv.shard_suspend_at = 'released'}, 'SELECT pg_reload_conf()';
+my $mover = $store->shard('a')->patient_client(1);
+$mover->send("SELECT paxos_move_range('b', 'far')");
+$store->shard('b')->node(1)->wait_for_log(qr/suspended at step "released"/);
+is(increment('small', $before_copy), 1, 'a copy that is still arriving does not make its destination refuse an ID');
+$store->query('b', $_) for 'ALTER SYSTEM RESET paxoskv.shard_suspend_at', 'SELECT pg_reload_conf()';
+is($mover->await(60)->{state}, '00000', '... and the move ends');
+
 # The session has asked shard a for its revision so recently that it would not ask again by itself.
 my $session = $store->shard('b')->client(1);
 $session->ask(<<'SQL');

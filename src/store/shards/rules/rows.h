@@ -14,7 +14,8 @@
  *	 shard/floor           the revision at which the last reattached shard of the store has continued, in decimal (N14)
  *	 shard/intent/<name>   the home's name, a space, and the shard's part of the command in hexadecimal; only apply writes it
  *	 shard/record/<name>   the branch that was decided, and the names of the other shards
- *	 shard/generation      empty; decisions require its revision (N7), and it dates the last takeover together with "own" (O7)
+ *	 shard/takeover        the revision, in decimal, from which this shard has had all its ranges; a move or a reattachment sets it (O7)
+ *	 shard/generation      empty; decisions require its revision (N7)
  *	 shard/pause           empty; prepares require it to be absent (N3)
  *	 shard/hold/moves      a backup's token; releases require it to be absent (N18)
  *	 shard/hold/prepares   likewise for prepares
@@ -37,6 +38,7 @@
 #define SHARD_REATTACHED SHARD_PREFIX "reattached"
 #define SHARD_OFFSET SHARD_PREFIX "offset"
 #define SHARD_FLOOR SHARD_PREFIX "floor"
+#define SHARD_TAKEOVER SHARD_PREFIX "takeover"
 #define SHARD_RECORD SHARD_PREFIX "record/"
 #define SHARD_GENERATION SHARD_PREFIX "generation"
 #define SHARD_PAUSE SHARD_PREFIX "pause"
