@@ -225,10 +225,13 @@ static uint32 likely_source(ConsensusWorker *consensus)
 																  : wanted_slot(consensus));
 }
 
-/* Returns 0 if there is none.  A node counts even if its last heartbeat was behind this one, because dial() waits for the next. */
+/*
+ * Returns 0 if there is none.  A node counts however little its last heartbeat has reported, because dial() waits for the next.  Even a
+ * snapshot that it has just sent can be ahead of that.
+ */
 static uint32 untried_source(ConsensusWorker *consensus)
 {
-	uint32 source = choose_source(consensus, consensus->status.first_slot - 1);
+	uint32 source = choose_source(consensus, 0);
 
 	return source != 0 && !has_failed_lately(consensus, source) ? source : 0;
 }
