@@ -137,8 +137,11 @@ char *logical_replay_error(void)
 
 void primary_note_new_copy(void)
 {
+	uint32 stopped = REPLAY_STOPPED;
+
 	Assert(!primary_is_incomplete());
 	pg_atomic_write_u32(&logical_board->wants_copy, 0);
 	pg_atomic_write_u32(&logical_board->has_diverged, logical_board->loaded_divergence);
+	(void) pg_atomic_compare_exchange_u32(&logical_board->replay_stopped, &stopped, REPLAY_RESUMING);
 	(void) pg_atomic_fetch_add_u32(&logical_board->analyze_requests, 1);
 }

@@ -43,6 +43,10 @@ typedef struct Pace
 	pg_atomic_uint64 credit;  /* and wait until the keeper has raised this to the sum */
 } Pace;
 
+/* The values of replay_stopped, other than 0.  Both count as stopped, but the second is worth waiting for. */
+#define REPLAY_STOPPED 1u
+#define REPLAY_RESUMING 2u /* a snapshot has been loaded since, and replay has yet to try again */
+
 #define CLEANUP_PARTS 1 /* delete the parts that belong to no transaction (M20) */
 #define CLEANUP_ALL 3   /* and send the positions of all sequences (M19) */
 

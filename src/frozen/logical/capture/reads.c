@@ -288,6 +288,13 @@ static bool is_replayed(uint64 slot)
 	return pg_atomic_read_u64(&logical_board->replayed_slot) >= slot || primary_active_term() != 0;
 }
 
+static bool is_replay_expected(void)
+{
+	return !primary_cannot_replay() ||
+		   (pg_atomic_read_u32(&logical_board->replay_stopped) == REPLAY_RESUMING &&
+			!primary_is_incomplete());
+}
+
 /* Gives up if replay has stopped, or has not got there within paxoskv.commit_timeout. */
 static WaitOutcome wait_for_replay(uint64 applied)
 {
@@ -299,8 +306,7 @@ static WaitOutcome wait_for_replay(uint64 applied)
 	if (!is_replayed(slot))
 		primary_wake(REPLAY_WORKER);
 	for (int n = 1;
-		 !is_replayed(slot) && !is_blocker && !primary_cannot_replay() && request_time_left(deadline) > 0;
-		 n++)
+		 !is_replayed(slot) && !is_blocker && is_replay_expected() && request_time_left(deadline) > 0; n++)
 	{
 		(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,
 										   compat_wait_event("PaxoskvReplay"));
@@ -321,7 +327,7 @@ void primary_wait_for_replay(uint64 slot)
 	/* Readiness probes rely on this. */
 	if (primary_is_incomplete())
 		refuse_incomplete();
-	if (pg_atomic_read_u32(&logical_board->replay_stopped) == 0)
+	if (pg_atomic_read_u32(&logical_board->replay_stopped) != REPLAY_STOPPED)
 		check_outcome(outcome);
 }
 

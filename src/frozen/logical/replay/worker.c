@@ -491,7 +491,7 @@ static void set_status(bool is_stopped, const char *error)
 	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
 	strlcpy(logical_board->replay_error, error, sizeof(logical_board->replay_error));
 	LWLockRelease(&logical_board->lock);
-	pg_atomic_write_u32(&logical_board->replay_stopped, is_stopped);
+	pg_atomic_write_u32(&logical_board->replay_stopped, is_stopped ? REPLAY_STOPPED : 0);
 	primary_wake(TERM_KEEPER);
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 }
@@ -680,13 +680,14 @@ static long try_turn(void *state, bool has_new_settings)
 {
 	ReplayWorker *worker = state;
 	uint64 term = pg_atomic_read_u64(&primary_board->term);
+	uint32 stopped = pg_atomic_read_u32(&logical_board->replay_stopped);
 	ErrorData *error;
 
 	if (!primary_is_in_use())
 		return WORKER_DONE;
 	(void) pg_atomic_exchange_u32(&logical_board->replay_gathers, 0);
-	if (has_new_settings || (pg_atomic_read_u64(&logical_board->recovery_slot) != 0 &&
-							 pg_atomic_read_u32(&logical_board->replay_stopped) != 0))
+	if (has_new_settings || stopped == REPLAY_RESUMING ||
+		(stopped != 0 && pg_atomic_read_u64(&logical_board->recovery_slot) != 0))
 		worker->retry_ms = 0;
 	/* A new primary may be the first node in a long time that can send a snapshot. */
 	if (term != worker->seen_term && worker->copy_pause_ms != 0)

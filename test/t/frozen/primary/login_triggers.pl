@@ -39,8 +39,6 @@ like(($ctl->run('replicate', '--dry-run'))[2], qr/WARNING:  .*on_login\nHINT:  .
 $ctl->run('replicate', 'public');
 $cluster->query(1, 'CREATE ROLE reader LOGIN; CREATE ROLE banned LOGIN');
 $cluster->wait_for('the copy', sub { login_error(2, 'reader') =~ /on a secondary|read-only/ });
-# Until replay has resumed, paxos_sync() does not wait for it.
-$cluster->wait_for_copy(2, 'logins');
 is($cluster->try(2, 'SELECT')->{err}, '', 'a superuser can still log in on a secondary');
 my $count = $cluster->query(1, 'SELECT count(*) FROM logins');
 cmp_ok($cluster->query(1, 'SELECT count(*) FROM logins'), '>', $count, '... but fires the trigger on the primary');

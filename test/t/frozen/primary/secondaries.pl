@@ -194,9 +194,17 @@ SQL
 	is($cluster->query($primary, 'SELECT node_id FROM paxos_verify() WHERE agrees IS NULL'),
 		$secondary, 'paxos_verify() does not judge a copy that it could not compare');
 	like($cluster->try($primary, "SELECT paxos_transfer_primary($secondary)")->{err}, qr/replay has stopped/, 'it cannot be the primary');
+	$cluster->suspend_worker($secondary, 'replay worker');
 	$cluster->as_app('DROP INDEX fragile; INSERT INTO u VALUES (3)');
-	$cluster->resync($secondary, 'u');
-	is($cluster->query($secondary, 'SELECT max(id) FROM u'), 3, 'replay resumes after a snapshot');
+	$cluster->query($_, 'SELECT paxos_sync()') for grep { $_ != $secondary } $cluster->ids;
+	$cluster->query($secondary, 'SELECT paxos_resync()');
+	$cluster->as_app('INSERT INTO u VALUES (4)');
+	like(
+		$cluster->try($secondary, q{SET paxoskv.commit_timeout = '1s'; SELECT paxos_sync()})->{err},
+		qr/has not yet replayed/,
+		'after a snapshot, paxos_sync() waits for replay, which has yet to resume');
+	$cluster->resume($secondary);
+	is($cluster->query($secondary, 'SELECT max(id) FROM u'), 4, 'replay resumes after a snapshot');
 	$cluster->is_same_everywhere('after a snapshot');
 };
 
