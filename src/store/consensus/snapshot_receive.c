@@ -226,8 +226,8 @@ static uint32 likely_source(ConsensusWorker *consensus)
 }
 
 /*
- * Returns 0 if there is none.  A node counts however little its last heartbeat has reported, because dial() waits for the next.  Even a
- * snapshot that it has just sent can be ahead of that.
+ * Returns 0 if there is none.  A node counts if it has applied anything at all, because dial() waits for its next heartbeat.  Even a
+ * snapshot that it has just sent can be ahead of the last one.
  */
 static uint32 untried_source(ConsensusWorker *consensus)
 {
@@ -407,13 +407,14 @@ static void dial(ConsensusWorker *consensus)
 			give_up_looking(consensus);
 		return;
 	}
-	/* A node that has not been tried gets a moment to report that it has caught up.  Otherwise it counts as having failed. */
+	/* The nodes that have not been tried get a moment to report that they have caught up.  Otherwise they all count as having failed. */
 	if (consensus->receiver->asked_ms != 0 && has_failed_lately(consensus, source) &&
 		untried_source(consensus) != 0)
 	{
 		if (consensus->now_ms < consensus->receiver->since_ms + FOLLOWER_WAIT_MS)
 			return;
-		note_failure(consensus, untried_source(consensus), false);
+		for (uint32 lagging; (lagging = untried_source(consensus)) != 0;)
+			note_failure(consensus, lagging, false);
 	}
 	if (!consensus->receiver->waited && is_worth_a_wait(consensus, source, consensus->receiver->wanted) &&
 		consensus->now_ms < consensus->receiver->since_ms + FOLLOWER_WAIT_MS)
