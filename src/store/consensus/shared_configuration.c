@@ -44,10 +44,13 @@ void shared_configuration_describe(const ConsensusWorker *consensus, struct conf
 	strlcpy(report->problem, board.problem, sizeof(report->problem));
 	if (board.overrides_rules)
 		own_configuration_add_name(report->overridden, "pg_hba.conf");
-	/* If the promotion for which it was restarted does not come, another restart lets it accept connections again. */
+	/*
+	 * If the promotion for which it was restarted does not come, another restart lets it accept connections again.  That name replaces the
+	 * list, which might have no room for it.
+	 */
 	if (paxoskv_physical && !EnableHotStandby && RecoveryInProgress())
 	{
-		own_configuration_add_name(report->pending, "hot_standby");
+		strlcpy(report->pending, "hot_standby", sizeof(report->pending));
 		report->only_lowers = false;
 	}
 	if (consensus->now_ms < board.order_until_ms)

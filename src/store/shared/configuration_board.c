@@ -3,15 +3,13 @@
  */
 #include "postgres.h"
 
-#include "common/string.h"
-
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
 /* Physical mode overrides hot_standby, so no change of the files can make that setting pending. */
 bool configuration_awaits_promotion(const struct configuration_report *report)
 {
-	return paxoskv_physical && pg_str_endswith(report->pending, "hot_standby");
+	return paxoskv_physical && strcmp(report->pending, "hot_standby") == 0;
 }
 
 ConfigurationBoard configuration_board_read(void)
