@@ -45,7 +45,8 @@ typedef struct Pace
 
 /* The values of replay_stopped, other than 0.  Both count as stopped, but the second is worth waiting for. */
 #define REPLAY_STOPPED 1u
-#define REPLAY_RESUMING 2u /* a snapshot has been loaded since, and replay has yet to try again */
+#define REPLAY_RESUMING                                                                                      \
+	2u /* a snapshot has been loaded since, and replay has neither succeeded nor failed yet */
 
 #define CLEANUP_PARTS 1 /* delete the parts that belong to no transaction (M20) */
 #define CLEANUP_ALL 3   /* and send the positions of all sequences (M19) */

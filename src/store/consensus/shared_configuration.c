@@ -45,8 +45,8 @@ void shared_configuration_describe(const ConsensusWorker *consensus, struct conf
 	if (board.overrides_rules)
 		own_configuration_add_name(report->overridden, "pg_hba.conf");
 	/*
-	 * If the promotion for which it was restarted does not come, another restart lets it accept connections again.  That name replaces the
-	 * list, which might have no room for it.
+	 * If the promotion for which it was restarted does not come, another restart lets it accept connections again.  The name
+	 * "hot_standby" replaces the list, which might have no room for another.
 	 */
 	if (paxoskv_physical && !EnableHotStandby && RecoveryInProgress())
 	{
