@@ -38,6 +38,8 @@ is(join(' ', map { ask($_, 'SHOW max_connections') } 1 .. 3), '80 80 80', '... a
 $primary = primary();
 ask($primary, q{ALTER ROLE paxoskv_dba PASSWORD 'not in the files'});
 like(ctl($primary, qw(settings set max_connections 70)), qr/^0/, 'the setting is lowered again');
+# With slow logins, the command's deadline almost always passes during an attempt.
+ask($_, 'ALTER SYSTEM SET pre_auth_delay = 1; SELECT pg_reload_conf()') for grep { $_ != $primary } 1 .. 3;
 like(ctl($primary, 'restart'), qr/^3 .*password authentication failed/s, 'a run that cannot log in to the new primary says so');
 
 done_testing();

@@ -102,6 +102,8 @@ static void await_turn(struct setup *setup, const char *id)
 
 	for (bool is_first = true;; is_first = false, setup_pause())
 	{
+		bool is_late;
+
 		if (await_row(setup, text, id, NULL, until) == NULL)
 			setup_fail("cannot restart node %s, because too few other voters are ready to serve without it\n"
 					   "HINT:  Repair them first; see \"paxosctl health\".",
@@ -109,9 +111,10 @@ static void await_turn(struct setup *setup, const char *id)
 		if (try_lock(setup, true) && await_row(setup, text, id, NULL, 0) != NULL)
 			return;
 		/* If the lock was out of reach because the primary refuses the login, this reports that error. */
-		if (now_ms() >= until)
+		is_late = now_ms() >= until;
+		if (is_late)
 			(void) shared_connect_for_change(setup);
-		shared_note_wait(until, is_first);
+		shared_note_wait(is_late, is_first);
 	}
 }
 
@@ -254,7 +257,7 @@ static bool begin(struct setup *setup)
 	/* Another run also causes errors, but not for long. */
 	for (bool is_first = true; !try_lock(setup, now_ms() < begun + OTHERS_MS);
 		 is_first = false, setup_pause())
-		shared_note_wait(begun + RETURN_MS, is_first);
+		shared_note_wait(now_ms() >= begun + RETURN_MS, is_first);
 	PQclear(ask(shared_connect_for_change(setup), &check, timeout_of(setup->arguments), &status));
 	connection_pin(&setup->local, -1);
 	if (status != EXIT_DONE)

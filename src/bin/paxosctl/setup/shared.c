@@ -98,9 +98,9 @@ bool shared_lock(struct connection *writable, bool is_wanted, bool may_fail)
 		   't';
 }
 
-void shared_note_wait(int64_t until, bool is_first)
+void shared_note_wait(bool is_late, bool is_first)
 {
-	if (now_ms() >= until)
+	if (is_late)
 		setup_fail("could not lock the shared configuration\n"
 				   "HINT:  Wait until any other change or restart has ended, or see \"paxosctl health\".");
 	if (is_first)
@@ -158,7 +158,7 @@ static enum exit_status change(struct setup *setup, struct connection *connectio
 
 	/* A configuration manager runs the same command on all nodes at once. */
 	for (bool is_first = true; !shared_lock(connection, true, false); is_first = false, setup_pause())
-		shared_note_wait(until, is_first);
+		shared_note_wait(now_ms() >= until, is_first);
 	row = ask(connection, &statement, timeout_of(setup->arguments), &status);
 	version = keep_format("%s", first_value(row));
 	PQclear(row);

@@ -15,7 +15,7 @@ struct connection *shared_connect_for_change(struct setup *setup);
 
 /* CF7: takes, renews or releases the lock on changes and restarts.  Returns false if another command has it, or after an error that may_fail allows. */
 bool shared_lock(struct connection *writable, bool is_wanted, bool may_fail);
-/* For a loop that waits for that lock.  Fails once the time has come. */
-void shared_note_wait(int64_t until, bool is_first);
+/* For a loop that waits for that lock.  Fails if the deadline has passed. */
+void shared_note_wait(bool is_late, bool is_first);
 
 #endif /* SETUP_SHARED_H */

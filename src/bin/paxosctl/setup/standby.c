@@ -24,12 +24,15 @@ bool standby_connect_to_primary(struct setup *setup, struct connection *node, co
 
 	for (const PGresult *row;; setup_pause())
 	{
-		row = may_fail || now_ms() < until ? sql_try(node, text) : sql_rows(node, text);
+		/* The clock is read before the attempt, so that the last attempt always reports its error. */
+		bool is_last = now_ms() >= until;
+
+		row = may_fail || !is_last ? sql_try(node, text) : sql_rows(node, text);
 		if (row != NULL && !PQgetisnull(row, 0, 0) && PQgetisnull(row, 0, 1))
 			return true;
-		if (now_ms() >= until && may_fail)
+		if (is_last && may_fail)
 			return false;
-		if (now_ms() >= until)
+		if (is_last)
 			setup_fail("could not find the cluster's primary\nHINT:  See \"paxosctl health\".");
 		if (row == NULL || PQgetisnull(row, 0, 0))
 			continue;
