@@ -32,6 +32,28 @@ $run->{handle}->signal('INT');
 PaxosKV::Ctl::finish($run);
 $cluster->wait_for('its report', sub { ask($primary, 'SELECT pending_restart FROM paxoskv.stat_configuration') =~ /hot_standby/ });
 like(ctl($primary, 'health'), qr/degraded.*Node $successor accepts no connections.*paxosctl restart/s, 'health reports the node that it has left behind');
+
+# The names of these settings fill the list in the node's report.  The override of max_connections shows when that report has arrived.
+my $own_file = $cluster->node($successor)->data_dir . '/postgresql.auto.conf';
+my $original_size = -s $own_file;
+$cluster->node($successor)->append_conf('postgresql.auto.conf', <<'END');
+max_connections = 80
+autovacuum_freeze_max_age = 300000000
+autovacuum_multixact_freeze_max_age = 300000000
+max_files_per_process = 500
+max_logical_replication_workers = 2
+max_pred_locks_per_transaction = 100
+min_dynamic_shared_memory = 1MB
+superuser_reserved_connections = 4
+track_activity_query_size = 2kB
+wal_decode_buffer_size = 1MB
+END
+$cluster->node($successor)->reload;
+$cluster->wait_for('its next report', sub { ask($primary, 'SELECT overridden FROM paxoskv.stat_configuration') =~ /max_connections/ });
+like(ctl($primary, 'health'), qr/Node $successor accepts no connections/, '... even if many settings await a restart there');
+truncate $own_file, $original_size or die "could not truncate $own_file: $!";
+$cluster->node($successor)->reload;
+
 like(ctl($primary, 'restart'), qr/^0 All nodes run/, 'another run continues although the successor accepts no connections');
 is(join(' ', map { ask($_, 'SHOW max_connections') } 1 .. 3), '80 80 80', '... and lowers the setting on all nodes');
 
