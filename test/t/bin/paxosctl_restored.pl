@@ -97,6 +97,7 @@ $first->stop;
 $repository->restore($first, '--type=time', "--target='$moment'");
 like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 .*end the recovery/s, 'the stop has archived the last commits');
 like($cluster->set_up($_, 'join', '-y', '--discard-old'), qr/^0 .*This server is node $_/s, "node $_ joins again") for 2, 3;
-is(on(1, "SELECT paxos_get('fruit'), to_regclass('mistake')") . health() =~ s/\|.*//sr, 'fig|0', '... and the cluster is healthy, with the data of that moment');
+is(on(1, "SELECT paxos_get('fruit'), to_regclass('mistake')"), 'fig|', '... and the cluster has the data of that moment');
+like(health(), qr/^0\|/, '... and is healthy');
 
 done_testing();
