@@ -165,7 +165,7 @@ struct conversation
 		char report[1 + CONVERSATION_TAG_MAX + 1]; /* the beginning of the current one */
 		size_t report_bytes;
 		bool holds_reply;
-		bool reports_flushes; /* false for release 0.6.0, a case that 0.8.0 can delete */
+		bool reports_flushes; /* false for release 0.6.0, a case that 0.9.0 can delete */
 		bool is_parked;
 		char lost_sqlstate[6];
 	} backend;

@@ -51,7 +51,7 @@
 #define SNAPSHOT_HASHED_OTHERWISE 1
 /* The table's number in the CHUNK_STEPS of "paxosctl restore --skip-failed-ddl".  It is never stored. */
 #define SNAPSHOT_SKIP_ERRORS 1
-/* Without this flag in the request, release 0.5.0 would send a DDL history.  It can be deleted in 0.8.0. */
+/* Without this flag in the request, release 0.5.0 would send a DDL history.  It can be deleted in 0.9.0. */
 #define SNAPSHOT_WANTS_DUMP 1u
 #define SNAPSHOT_REQUEST_BYTES 24
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16

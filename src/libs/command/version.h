@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-#define VERSION_CURRENT 7u
+#define VERSION_CURRENT 8u
 /* The oldest version that can run beside this one. */
 #define VERSION_OLDEST 5u
 /* From this version on, the standbys of physical mode keep the cluster version with their control state. */
@@ -18,7 +18,7 @@
 
 /*
  * Release 0.5.0 announces no version, but one bit for each of its features, and requires those bits of its peers.  They can be deleted
- * in 0.8.0, once 0.5.0 is no longer a peer.
+ * in 0.9.0, once 0.5.0 is no longer a peer.
  */
 #define FEATURES_OF_VERSION_5 UINT64_C(0x73DD)
 #define FEATURE_VERSION(version) ((uint64_t) (version) << 48)

@@ -111,7 +111,7 @@ void handshake_begin(struct handshake *h, const struct handshake_self *self, uin
 	hello.challenge.len = HANDSHAKE_CHALLENGE_BYTES;
 	hello.challenge.data = (uint8_t *) challenge;
 	hello.purpose = purpose;
-	hello.takes_streams = hello.lists_secrets = true; /* for 0.5.0; 0.8.0 can leave them out */
+	hello.takes_streams = hello.lists_secrets = true; /* for 0.5.0; 0.9.0 can leave them out */
 	hello.election_timeout_ms = self->election_timeout_ms;
 	hello.epoch = self->epoch;
 	hello.features = self->features;

@@ -149,7 +149,7 @@ static int compare_number(const void *number, const void *lease)
 /*
  * Fills in those of the leases that have revision 0 and began below cluster version 6.  Such a name begins with a slot not far before
  * the number, but the search for an ended lease passes all older ones, so it picks up the other wanted leases on its way.  This can be
- * deleted in 0.8.0, if that release indexes the remaining leases.
+ * deleted in 0.9.0, if that release indexes the remaining leases.
  */
 static void search_unindexed(Lease *leases, uint32 n)
 {

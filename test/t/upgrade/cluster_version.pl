@@ -60,7 +60,7 @@ stays_unraised(1, '... even if that member is down, and the leader has not met i
 $cluster->stop(2);
 $cluster->restart_with(undef, 3);
 make_leader(1);
-$cluster->comes_to_show($_, $versions, 'version/7', "it rises on node $_ once all members are known to be upgraded") for 1, 3;
+$cluster->comes_to_show($_, $versions, 'version/8', "it rises on node $_ once all members are known to be upgraded") for 1, 3;
 
 $cluster->restart_with($released, 2);
 comes_to_log(2, qr/this node $refusal this node$/m, 'a member cannot come back with 0.5.0');
@@ -81,7 +81,7 @@ $cluster->query(1, q{SELECT paxos_delete('apple')});
 $cluster->expect_snapshot($cluster->ids);
 like(join(' ', PaxosKV::Ctl->new($cluster, 1)->run('restore', $old_backup)), qr/^0 /, 'the backup of 0.5.0 is restored');
 $cluster->wait_until_formed;
-is($cluster->query($_, "SELECT paxos_get('apple'); $versions"), "green\nversion/7", "... and node $_ keeps the version") for $cluster->ids;
+is($cluster->query($_, "SELECT paxos_get('apple'); $versions"), "green\nversion/8", "... and node $_ keeps the version") for $cluster->ids;
 
 $cluster->{new_install_path} = $released;
 my $address = $cluster->new_server(4);
@@ -103,7 +103,7 @@ my @waiters = map { $cluster->patient_client($_) } 2, 3;
 $waiters[0]->send(q{SELECT paxos_lock('queue')});
 $cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 2, 'a lock of 0.5.0 gets a waiter before the version rises');
 $cluster->query($_, 'ALTER EXTENSION paxoskv UPDATE') for $cluster->ids;
-$cluster->comes_to_show(1, $versions, 'version/7', 'the version rises after an upgrade with all nodes stopped');
+$cluster->comes_to_show(1, $versions, 'version/8', 'the version rises after an upgrade with all nodes stopped');
 $waiters[1]->send(q{SELECT paxos_lock('queue')});
 $cluster->comes_to_show(1, q{SELECT count(*), (SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'number/%') FROM paxoskv.locks}, '3|1',
 	'... and another afterwards, whose lease alone is indexed');
@@ -118,7 +118,7 @@ for my $i (0, 1)
 $cluster->query(1, q{SELECT paxos_keep_history('', '1 day'); SELECT paxos_put('pear', 'ripe')});
 is($cluster->query(1, q{SELECT value FROM paxos_history('pear')}), 'ripe', 'a history is recorded although the cluster has skipped version 6');
 $cluster->query(1, q{SELECT paxos_clear_all(current_setting('paxoskv.cluster_name'))});
-is($cluster->query(1, "SELECT epoch FROM paxos_status(); $versions"), "1\nversion/7", '... and paxos_clear_all() keeps it');
+is($cluster->query(1, "SELECT epoch FROM paxos_status(); $versions"), "1\nversion/8", '... and paxos_clear_all() keeps it');
 $cluster->discard;
 
 # A node of 0.5.0 can get the entry from a leader that has not applied it yet.  Here it gets it from another downgraded node.
@@ -129,7 +129,7 @@ $cluster->wait_until_equal;
 $cluster->wait_until_connected(1);
 $cluster->stop(3);
 $cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
-$cluster->comes_to_show(1, $versions, 'version/7', 'the version rises while an upgraded member is down');
+$cluster->comes_to_show(1, $versions, 'version/8', 'the version rises while an upgraded member is down');
 my $revision = $cluster->put(1, 'later', 'x');
 $cluster->query(2, "SELECT paxos_wait($revision)");
 $cluster->stop(1);

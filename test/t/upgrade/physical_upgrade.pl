@@ -70,7 +70,7 @@ switch_over(1, 'the old node becomes the primary again');
 upgrade(1);
 $cluster->is_everywhere($versions, 'version/6', 'the cluster version stays until the extension is updated');
 $cluster->change('ALTER EXTENSION paxoskv UPDATE');
-$cluster->comes_to_show($_, $versions, 'version/7', "it then rises on node $_") for $cluster->ids;
+$cluster->comes_to_show($_, $versions, 'version/8', "it then rises on node $_") for $cluster->ids;
 $workload->stop_and_check;
 my $primary = $cluster->settle;
 my $contents = 'SELECT ARRAY(SELECT c FROM counters AS c ORDER BY 1), ARRAY(SELECT a FROM accounts AS a WHERE balance <> 0 ORDER BY 1)';

@@ -13,7 +13,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 # upgrade_oldest_peer.pl runs this file with another release.
-our $released //= "$ENV{TESTDIR}/released/0.6.0";
+our $released //= "$ENV{TESTDIR}/released/0.7.0";
 plan skip_all => "$released was not built: test/upgrade/make-released" if !-x "$released/pg/bin/postgres";
 
 my $cluster = PaxosKV::Primary->new(install_path => "$released/pg", conf => <<'SETTINGS');

@@ -1,0 +1,5 @@
+-- paxoskv 0.7.0 to 0.8.0
+--
+-- The result is the same as a fresh install by paxoskv--0.8.0.sql; test/t/upgrade/extension_update.pl compares them.
+
+\echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
