@@ -504,7 +504,4 @@ static inline void compat_reindex_table(Oid table)
 #define compat_lock_if_room(tag, mode) LockAcquireExtended(tag, mode, true, false, false, NULL)
 #endif
 
-/* Version 15's pg_rewind takes the timelines of both servers from their last checkpoints. */
-#define COMPAT_REWIND_GOES_BY_CHECKPOINT (PG_VERSION_NUM < 160000)
-
 #endif /* PAXOSKV_PG_COMPAT_H */

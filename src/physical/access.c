@@ -74,7 +74,7 @@ static bool is_long_rejected(const struct login_result *result)
 
 static bool is_long_without_sessions(const struct login_result *result)
 {
-	return result->purpose == LOGIN_TO_REWIND && result->is_lasting && result->outcome == LOGIN_REJECTED;
+	return result->purpose == LOGIN_TO_CLONE && result->is_lasting && result->outcome == LOGIN_REJECTED;
 }
 
 static bool is_long_unanswered(const struct login_result *result)

@@ -19,7 +19,6 @@ StaticAssertDecl(CONTROL_BYTES_MAX <= CONTROLLER_BYTES_MAX,
 				 "the consensus worker must have room for the state");
 
 #define RESTART_PATIENCE_MS (60 * 1000)
-#define REWIND_PATIENCE_MS (60 * 60 * 1000)
 
 PhysicalBoard *physical_board = NULL;
 
@@ -358,9 +357,7 @@ void board_command_is_done(void)
 /* G4: every member that runs reports regularly.  One that has been silent for less than this is probably restarting. */
 static bool may_return(int place)
 {
-	uint64 patience_ms = control_has_diverged(&folded, place) ? REWIND_PATIENCE_MS : RESTART_PATIENCE_MS;
-
-	return clock_ms() < Max(heard_ms[place], configured_ms) + patience_ms;
+	return clock_ms() < Max(heard_ms[place], configured_ms) + RESTART_PATIENCE_MS;
 }
 
 /*

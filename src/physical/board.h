@@ -27,14 +27,14 @@
  *	 freshness.c		proves that this node has all acknowledged commits, and bounds how far it is behind
  *	 postmaster.c		starts every server as a standby, and restarts it under the same process ID
  *	 member_guard.c		keeps the data from being used or changed outside the cluster
- *	 local_wal.c		finds a former primary's recovery point, and what a rewind would miss
+ *	 local_wal.c		finds a former primary's recovery point
  *	 node_file.c		what a node remembers about its own data
- *	 rejoin.c			rewinds the data directory, or replaces it with a clone
+ *	 rejoin.c			replaces the data directory with a clone
  *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
  *	 tablespaces.c		keeps the links in pg_tblspc in line with the cluster's tablespaces
  *	 database_copies.c	keeps replay from copying a database whose source may have changed
- *	 unreadable.c		finds the files that would make a rewind or a clone fail
- *	 tunnel.c			runs pg_rewind and pg_basebackup against the primary, with the cluster's credentials
+ *	 unreadable.c		finds the files that would make a clone fail
+ *	 tunnel.c			runs pg_basebackup against the primary, with the cluster's credentials
  */
 #ifndef PAXOSKV_PHYSICAL_BOARD_H
 #define PAXOSKV_PHYSICAL_BOARD_H
@@ -143,7 +143,7 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 replay_procno; /* NO_PROC until replay has begun */
 
 	/* Written by the WAL keeper. */
-	pg_atomic_uint64 keep_lsn;     /* on a standby, also by replay */
+	pg_atomic_uint64 keep_lsn;     /* the redo position of the last checkpoint */
 	pg_atomic_uint64 archived_lsn; /* the steward sets it first, at the promotion */
 	pg_atomic_uint64 missing_lsn;  /* only by the steward: this node lacks the unarchived WAL before that */
 	pg_atomic_uint32 is_disk_full; /* on the primary, only if a successor would have more room */

@@ -273,9 +273,6 @@ static void redo_xlog(XLogReaderState *record)
 	uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
 
 	next_xlog_redo(record);
-	/* U19: a rewind goes back to the last checkpoint in the WAL, however old this server's restartpoint is. */
-	if (kind == XLOG_CHECKPOINT_ONLINE || kind == XLOG_CHECKPOINT_SHUTDOWN)
-		pg_atomic_write_u64(&physical_board->keep_lsn, ((const CheckPoint *) XLogRecGetData(record))->redo);
 	if (kind != XLOG_NOOP || XLogRecGetDataLen(record) != TICKET_BYTES || data[0] != TICKET_MAGIC)
 		return;
 	if (data[1] == TICKET_MARK)

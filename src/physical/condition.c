@@ -205,7 +205,7 @@ static MemberState state_of(const struct control *control, int place, uint32 vit
 	const struct control_report *report = &control->nodes[place].report;
 
 	if (vitals == 0 || (physical_live_places(control) >> place & 1) == 0)
-		return control_has_diverged(control, place) ? MEMBER_REWINDING : MEMBER_DOWN;
+		return MEMBER_DOWN;
 	if (control->config.members[place].node_id == control->primary_id)
 		return MEMBER_PRIMARY;
 	if ((vitals & VITAL_CLONES) != 0)
@@ -222,9 +222,7 @@ static MemberState state_of(const struct control *control, int place, uint32 vit
 		return MEMBER_WAITING;
 	if (report->system_id == 0)
 		return MEMBER_FOREIGN_DATA;
-	if (control_has_flag(control, place, REPORT_IS_DAMAGED))
-		return MEMBER_LOST_WAL;
-	return control_has_diverged(control, place) ? MEMBER_REWINDING : MEMBER_WAITING;
+	return control_has_flag(control, place, REPORT_IS_DAMAGED) ? MEMBER_LOST_WAL : MEMBER_WAITING;
 }
 
 WalMember condition_of_member(uint32 node_id, uint32 vitals)

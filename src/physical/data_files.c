@@ -1,8 +1,8 @@
 /*
  * data_files.c - moves and removes the files that PostgreSQL has made, and no others.
  *
- * Administrators keep dumps beside a tablespace, and a file of ballast in pg_wal.  pg_rewind deletes whatever its source lacks, so it only
- * gets to see the files that have PostgreSQL's own names.
+ * Administrators keep dumps beside a tablespace, and a file of ballast in pg_wal.  So a clone replaces only the files that have
+ * PostgreSQL's own names.
  */
 #include "postgres.h"
 
@@ -85,13 +85,6 @@ void file_make_link(const char *target, const char *path)
 	file_move(temporary, path);
 }
 
-void file_link(const char *existing, const char *path)
-{
-	if (link(existing, path) != 0)
-		ereport(LOG, (errcode_for_file_access(),
-					  errmsg("could not link file \"%s\" to \"%s\": %m", existing, path)));
-}
-
 /* A link or a file that is made durable afterwards must not outlast its directory in a power loss. */
 bool file_try_make_directory(const char *path)
 {
@@ -152,7 +145,7 @@ static bool is_made_by_postgresql(const char *name)
 		   IsTLHistoryFileName(name) || IsBackupHistoryFileName(name);
 }
 
-static void move_directory(const char *from, const char *to, bool takes_all, bool is_stage)
+static void move_directory(const char *from, const char *to, bool takes_all)
 {
 	ListCell *cell;
 
@@ -171,7 +164,7 @@ static void move_directory(const char *from, const char *to, bool takes_all, boo
 			continue;
 		if (lstat(path, &status) == 0 && S_ISDIR(status.st_mode))
 		{
-			move_directory(path, target, takes_all || is_stage || !is_number(name), is_stage);
+			move_directory(path, target, takes_all || to != NULL || !is_number(name));
 			/* It stays if it has other files, or is a mount point. */
 			(void) rmdir(path);
 		}
@@ -185,14 +178,14 @@ static void move_directory(const char *from, const char *to, bool takes_all, boo
 	fsync_fname(from, true);
 }
 
-void data_files_move(const char *from, const char *to)
+void data_files_remove(const char *directory)
 {
-	move_directory(from, to, false, false);
+	move_directory(directory, NULL, false);
 }
 
 void data_files_unstage(const char *from, const char *to)
 {
-	move_directory(from, to, false, true);
+	move_directory(from, to, false);
 }
 
 /* ---------------------------------------------------------------- replay */

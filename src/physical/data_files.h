@@ -1,5 +1,5 @@
 /*
- * data_files.h - moves and removes files in the data directory, for rewinds and clones.  All errors are fatal.
+ * data_files.h - moves and removes files in the data directory, for clones.  All errors are fatal.
  */
 #ifndef PAXOSKV_PHYSICAL_DATA_FILES_H
 #define PAXOSKV_PHYSICAL_DATA_FILES_H
@@ -25,8 +25,6 @@ extern List *file_names_in(const char *path);
 extern char *file_link_target(const char *path);
 
 extern void file_make_link(const char *target, const char *path);
-/* Makes a hard link, if the file system can. */
-extern void file_link(const char *existing, const char *path);
 /* These also create its parents, and make all of them durable.  The first returns false with errno. */
 extern bool file_try_make_directory(const char *path);
 extern void file_make_directory(const char *path);
@@ -37,11 +35,11 @@ extern void file_move(const char *from, const char *to);
 /* A database's directory, or a segment of a relation's fork, such as "16384", "t3_16390_fsm" or "16384.1". */
 extern bool data_files_is_relation(const char *name);
 /*
- * U15: moves what PostgreSQL has made in "base", "global", pg_wal or a tablespace's version directory, or removes it if "to" is NULL.  Other
- * files stay where they are, as does pg_control.  The change is durable on return, and can be repeated after a crash.
+ * U15: removes what PostgreSQL has made in "base", "global", pg_wal or a tablespace's version directory.  Other files stay where they are,
+ * as does pg_control.  The change is durable on return, and can be repeated after a crash.
  */
-extern void data_files_move(const char *from, const char *to);
-/* Likewise out of a stage, but with all files of a database's directory, because extensions keep some there. */
+extern void data_files_remove(const char *directory);
+/* Likewise, but moves them out of a stage, and with all files of a database's directory, because extensions keep some there. */
 extern void data_files_unstage(const char *from, const char *to);
 
 /* In the postmaster: makes replay start each new relation with empty files. */

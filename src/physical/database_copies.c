@@ -3,7 +3,7 @@
  *
  * The record of such a copy has no data.  PostgreSQL replays it by deleting the target and copying the source as it is then, which is
  * right only the first time.  If the database was moved, a second replay leaves it empty.  The primary prevents that with a checkpoint after
- * the copy, but a standby makes its restartpoint only later, and a rewind or clone begins with files that are ahead of its replay.
+ * the copy, but a standby makes its restartpoint only later, and a clone begins with files that are ahead of its replay.
  */
 #include "postgres.h"
 
@@ -28,7 +28,7 @@ static XLogRecPtr copied_lsn = InvalidXLogRecPtr;
 /*
  * The files cannot prove that the source is unchanged, because TRUNCATE and DROP empty them at once.  So any such copy costs a clone.
  *
- * A node discards its data only while it recovers from a rewind or clone, when it could also have lost the data to an interruption (U15).
+ * A node discards its data only while it recovers from a clone, which has nothing that the primary lacks.
  * It must not do so after a crash, because all nodes could then come to the same verdict.  Nor does it need to: thanks to the restartpoint
  * below, crash recovery repeats only copies whose source is unchanged, or which were aborted.
  */
@@ -36,8 +36,7 @@ static void redo_database(XLogReaderState *record)
 {
 	bool is_copy = (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_DBASE_CREATE_FILE_COPY;
 
-	if (is_copy && (local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr ||
-					(!reachedConsistency && local_wal_is_rewind_unfinished())))
+	if (is_copy && local_wal_control_file()->backupStartPoint != InvalidXLogRecPtr)
 	{
 		rejoin_order_discard();
 		ereport(FATAL,

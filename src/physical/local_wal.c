@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "access/timeline.h"
-#include "access/xact.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogreader.h"
@@ -17,7 +16,6 @@
 #include "storage/shmem.h"
 
 #include "physical/local_wal.h"
-#include "physical/node_file.h"
 
 /* ---------------------------------------------------------------- reading */
 
@@ -61,19 +59,17 @@ XLogReaderState *local_wal_begin_reading(List *history, XLogRecPtr start)
 	return reader;
 }
 
-/* Reads from "start" to the end of the WAL.  The reader's EndRecPtr and ReadRecPtr mean nothing afterwards, so this returns them. */
-static XLogReaderState *find_last_record(List *history, XLogRecPtr start, XLogRecPtr *last, XLogRecPtr *end)
+/* Returns the end of the last record, or InvalidXLogRecPtr if there is none at "start". */
+static XLogRecPtr find_end(List *history, XLogRecPtr start)
 {
 	XLogReaderState *reader = local_wal_begin_reading(history, start);
+	XLogRecPtr end = InvalidXLogRecPtr;
 	char *error;
 
-	*last = *end = InvalidXLogRecPtr;
 	while (XLogReadRecord(reader, &error) != NULL)
-	{
-		*last = reader->ReadRecPtr;
-		*end = reader->EndRecPtr;
-	}
-	return reader;
+		end = reader->EndRecPtr;
+	XLogReaderFree(reader);
+	return end;
 }
 
 /* ---------------------------------------------------------------- the minimum recovery point */
@@ -86,22 +82,6 @@ ControlFileData *local_wal_control_file(void)
 	if (!is_found)
 		elog(FATAL, "could not find pg_control in shared memory");
 	return file;
-}
-
-/*
- * A rewind moves the minimum recovery point to a later timeline than that of "excused", which has covered all earlier acknowledgments.  The
- * fields for a backup's label would not do, because the end of any base backup that began at the same checkpoint resets them.
- */
-bool local_wal_is_rewind_unfinished(void)
-{
-	static const volatile ControlFileData *file = NULL;
-
-	if (node_file->excused.timeline == 0 || position_is_before(node_file->excused, node_file->acknowledged))
-		return false;
-	if (file == NULL)
-		file = local_wal_control_file();
-	return file->minRecoveryPointTLI > node_file->excused.timeline &&
-		   GetXLogReplayRecPtr(NULL) < file->minRecoveryPoint;
 }
 
 static void check_no_crash_recovery(void)
@@ -121,7 +101,6 @@ static void check_no_crash_recovery(void)
 void local_wal_set_recovery_point(void)
 {
 	ControlFileData *file = local_wal_control_file();
-	XLogRecPtr last;
 	List *history;
 
 	RmgrTable[RM_XLOG_ID].rm_startup = check_no_crash_recovery;
@@ -133,93 +112,7 @@ void local_wal_set_recovery_point(void)
 	if (access(BACKUP_LABEL_FILE, F_OK) == 0)
 		file->minRecoveryPoint = file->checkPoint + 1;
 	else
-		XLogReaderFree(find_last_record(history, file->checkPoint, &last, &file->minRecoveryPoint));
+		file->minRecoveryPoint = find_end(history, file->checkPoint);
 	if (file->minRecoveryPoint != InvalidXLogRecPtr)
 		file->minRecoveryPointTLI = tliOfPointInHistory(file->minRecoveryPoint - 1, history);
-}
-
-/* ---------------------------------------------------------------- hint bits */
-
-/* Returns where the last timeline that both histories have ends in either.  No timeline is begun twice (U6). */
-static XLogRecPtr find_fork(List *history, List *source_history)
-{
-	XLogRecPtr fork = InvalidXLogRecPtr;
-	ListCell *cell;
-
-	foreach (cell, source_history)
-	{
-		TimeLineID timeline;
-		uint32 high;
-		uint32 low;
-
-		if (sscanf(lfirst(cell), "%u %X/%X", &timeline, &high, &low) == 3 && tliInHistory(timeline, history))
-		{
-			XLogRecPtr own_end = tliSwitchPoint(timeline, history, NULL);
-
-			fork = (uint64) high << 32 | low;
-			if (own_end != InvalidXLogRecPtr)
-				fork = Min(fork, own_end);
-		}
-	}
-	return fork;
-}
-
-/* Returns the transaction that the record ends, if any. */
-static TransactionId ended_transaction(XLogReaderState *reader)
-{
-	uint8 info = XLogRecGetInfo(reader);
-	xl_xact_parsed_commit commit;
-	xl_xact_parsed_abort abort;
-
-	switch (XLogRecGetRmid(reader) == RM_XACT_ID ? info & XLOG_XACT_OPMASK : -1)
-	{
-		case XLOG_XACT_COMMIT:
-			return XLogRecGetXid(reader);
-		case XLOG_XACT_COMMIT_PREPARED:
-			ParseCommitRecord(info, (xl_xact_commit *) XLogRecGetData(reader), &commit);
-			return commit.twophase_xid;
-		case XLOG_XACT_ABORT_PREPARED:
-			ParseAbortRecord(info, (xl_xact_abort *) XLogRecGetData(reader), &abort);
-			return abort.twophase_xid;
-		default:
-			/* Any other transaction that has aborted beyond the fork counts as aborted on the primary too. */
-			return InvalidTransactionId;
-	}
-}
-
-/*
- * A query on a standby sets hint bits without WAL, and they reach the disk if replay has dirtied the page.  pg_rewind and the recovery after
- * it restore only the pages that were changed since the last checkpoint before the fork.  So wrong hints can remain, but only for a
- * transaction that began before that checkpoint and has ended beyond the fork.
- */
-bool local_wal_may_leave_hints(uint64 checkpoint, struct wal_position end, List *source_history)
-{
-	List *history = readTimeLineHistory(end.timeline);
-	XLogRecPtr fork = find_fork(history, source_history);
-	TransactionId oldest = InvalidTransactionId;
-	XLogRecPtr at;
-	XLogReaderState *reader = find_last_record(history, checkpoint, &at, &end.lsn);
-	char *error;
-
-	for (; at != InvalidXLogRecPtr; at = XLogRecGetPrev(reader))
-	{
-		TransactionId ended;
-		uint8 kind;
-
-		if (at < fork && !TransactionIdIsValid(oldest))
-			return false;
-		XLogBeginRead(reader, at);
-		if (XLogReadRecord(reader, &error) == NULL)
-			break;
-		ended = at >= fork ? ended_transaction(reader) : InvalidTransactionId;
-		if (TransactionIdIsValid(ended) &&
-			(!TransactionIdIsValid(oldest) || TransactionIdPrecedes(ended, oldest)))
-			oldest = ended;
-		kind = XLogRecGetInfo(reader) & ~XLR_INFO_MASK;
-		if (at < fork && XLogRecGetRmid(reader) == RM_XLOG_ID &&
-			(kind == XLOG_CHECKPOINT_ONLINE || kind == XLOG_CHECKPOINT_SHUTDOWN))
-			return TransactionIdPrecedes(
-				oldest, XidFromFullTransactionId(((const CheckPoint *) XLogRecGetData(reader))->nextXid));
-	}
-	return true;
 }

@@ -119,7 +119,7 @@ static bool log_in(const struct control *control, const Target *target, enum log
 	return false;
 }
 
-/* The login of pg_rewind also stands for the relay's in all databases to which the same rules apply. */
+/* The login for the queries of a clone also stands for the relay's in all databases to which the same rules apply. */
 static struct login_result make_logins(const struct control *control, const Target *target)
 {
 	struct login_result result = {target->node_id, LOGIN_WORKS, .reload_mark = target->reload_mark};
@@ -127,7 +127,7 @@ static struct login_result make_logins(const struct control *control, const Targ
 	ListCell *cell;
 
 	if (!log_in(control, target, LOGIN_TO_STREAM, NULL, NULL, &result) ||
-		!log_in(control, target, LOGIN_TO_REWIND, paxoskv_database, &databases, &result))
+		!log_in(control, target, LOGIN_TO_CLONE, paxoskv_database, &databases, &result))
 		return result;
 	foreach (cell, databases)
 		if (!log_in(control, target, LOGIN_TO_RELAY, lfirst(cell), NULL, &result))

@@ -191,7 +191,7 @@ static const char *find_outside_change(void)
 	return NULL;
 }
 
-/* Such WAL could win an election, or be rewound although it has commits.  And a server whose WAL was reset cannot run as a standby. */
+/* Such WAL could win an election, or be replaced although it has commits.  And a server whose WAL was reset cannot run as a standby. */
 void member_guard_check_data(void)
 {
 	const char *evidence = find_outside_change();

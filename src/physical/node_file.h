@@ -1,5 +1,5 @@
 /*
- * node_file.h - what a node remembers about its own data, across restarts, rewinds and clones.
+ * node_file.h - what a node remembers about its own data, across restarts and clones.
  *
  * The postmaster maps the file, so every process can update it without a system call, and without free disk space.
  */
@@ -10,18 +10,18 @@
 
 #include "physical/rules/control.h"
 
-/* Base backups and pg_rewind skip names that begin with "pgsql_tmp". */
+/* Base backups skip names that begin with "pgsql_tmp". */
 #define NODE_DIRECTORY "paxoskv/pgsql_tmp_physical"
 
 /* What the next start has to do before it can run the server.  The numbers are part of the format. */
 typedef enum RejoinPhase
 {
 	REJOIN_NONE,
-	REJOIN_ORDERED, /* rewind */
-	REJOIN_UNDO,    /* move the data back from the stage, where it has not been changed */
-	REJOIN_TAINTED, /* discard the data, which pg_rewind has begun to change */
-	REJOIN_STAGED,  /* remove the data, because the stage has a complete clone */
-	REJOIN_MOVING   /* move what is in the stage into place */
+	/* Version 0.7.0 can have left 1, with the data still in place, or 2, with the data partly in the stage. */
+	REJOIN_DISPLACED = 2,
+	REJOIN_DISCARDING, /* replace the data with an empty database */
+	REJOIN_STAGED,     /* remove the data, because the stage has a complete clone */
+	REJOIN_MOVING      /* move what is in the stage into place */
 } RejoinPhase;
 
 /* U32: what this node has been in its last term.  The numbers are part of the format. */
@@ -33,7 +33,7 @@ typedef enum NodeRole
 	ROLE_PRIMARY
 } NodeRole;
 
-/* Everything before "control" lies in one disk sector. */
+/* Everything before "reserved" lies in one disk sector. */
 typedef struct NodeFile
 {
 	uint64 magic;
@@ -43,16 +43,13 @@ typedef struct NodeFile
 	uint64 term;                /* the last one whose WAL the node may have written or received, or 0 */
 	volatile struct wal_position acknowledged;
 	struct wal_position excused;
-	uint32 n_rewinds; /* how many were ordered since the node last streamed */
-	bool cannot_rewind;
+	uint8 unused[5];
 	bool is_disowned;      /* the data counts as foreign, and may be replaced */
 	bool has_earlier_keys; /* U29: a cluster that forms here takes them over */
 
 	uint32 phase;
-	uint64 system_id;             /* of the data for which that phase is meant */
-	struct wal_position replayed; /* when the rewind was ordered */
-	uint32 control_length;
-	uint8 control[CONTROL_BYTES_MAX - 12]; /* likewise; it names the source */
+	uint64 system_id; /* of the data for which that phase is meant */
+	uint8 reserved[CONTROL_BYTES_MAX + 8];
 
 	/* Version 0.6.0 has these bytes in the array, but never reaches them.  So they are void after it has changed "term". */
 	uint32 role;

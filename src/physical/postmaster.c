@@ -343,6 +343,7 @@ static void override_settings(void)
 		{"hot_standby", "on"},
 		{"fsync", "on"},
 		{"full_page_writes", "on"},
+		/* U32: pg_control records this, and so shows whether the server has run without paxoskv. */
 		{"wal_log_hints", "on"},
 		/* The counts show which tables a transaction has written to. */
 		{"track_counts", "on"}};

@@ -24,7 +24,6 @@
 #include "pg_compat.h"
 #include "physical/board.h"
 #include "physical/decoding.h"
-#include "physical/local_wal.h"
 #include "physical/node_file.h"
 #include "physical/receiver.h"
 #include "physical/senders.h"
@@ -445,13 +444,7 @@ static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 	{
 		XLogRecPtr flushed = get_lsn(bytes + FLUSHED_OFFSET);
 
-		/*
-		 * U41: the node's vote would not cover this WAL.  The primary ignores a standby that has flushed nothing.  Even
-		 * without a quorum its apply worker writes WAL, so replay always gets past the minimum recovery point.
-		 */
-		if (local_wal_is_rewind_unfinished())
-			memset(message + HEADER_BYTES + FLUSHED_OFFSET, 0, sizeof(XLogRecPtr));
-		else if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)
+		if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)
 			node_file_note((struct wal_position){connection.start.timeline, flushed});
 		add_ping(&message[HEADER_BYTES + length - 1]);
 	}

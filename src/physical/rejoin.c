@@ -1,8 +1,8 @@
 /*
- * rejoin.c - rewinds the data directory, or replaces it with a clone.
+ * rejoin.c - replaces the data directory with a clone.
  *
- * Both programs work in a staging directory, because they would also copy or delete the log, the configuration and the keys.  Only
- * PostgreSQL's own data moves between there and the data directory, by renaming.  pg_control moves last, and is never missing, because the
+ * The clone is made in a staging directory, so the node keeps its log, its configuration and its keys.  Only
+ * PostgreSQL's own data moves from there into the data directory, by renaming.  pg_control moves last, and is never missing, because the
  * postmaster reads it before it loads this library.  Each phase is recorded before it begins, and can be repeated.
  */
 #include "postgres.h"
@@ -23,7 +23,6 @@
 #include "physical/board.h"
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
-#include "physical/local_wal.h"
 #include "physical/node_file.h"
 #include "base/shared_files.h"
 #include "physical/rejoin.h"
@@ -34,9 +33,6 @@
 #include "store/shared/storage_faults.h"
 #include "store/shared/vitals.h"
 
-#define SLOT "pg_replslot/" SLOT_NAME
-#define SAVED_SLOT NODE_DIRECTORY "/slot"
-#define REWIND_ATTEMPTS 3
 /* pg_basebackup accepts no lower rate. */
 #define CLONE_RATE_MIN_KB 32
 
@@ -122,12 +118,12 @@ static void remove_data(void)
 	{
 		char *path = file_join(TABLESPACES, lfirst(cell));
 
-		data_files_move(file_join(path, TABLESPACE_VERSION_DIRECTORY), NULL);
+		data_files_remove(file_join(path, TABLESPACE_VERSION_DIRECTORY));
 		(void) rmdir(file_join(path, TABLESPACE_VERSION_DIRECTORY));
 		(void) rmdir(path);
 	}
 	for (size_t i = 0; i < lengthof(shared_directories); i++)
-		data_files_move(shared_directories[i].path, NULL);
+		data_files_remove(shared_directories[i].path);
 	file_remove_tree(BACKUP_LABEL_FILE);
 	file_remove_tree(TABLESPACE_MAP);
 }
@@ -144,11 +140,7 @@ static void unstage_tablespace(const char *path)
 					   file_join(location, TABLESPACE_VERSION_DIRECTORY));
 	file_remove_tree(stage);
 	fsync_fname(location, true);
-	/* A rewind that was undone has left a new tablespace empty. */
-	if (file_exists(file_join(location, TABLESPACE_VERSION_DIRECTORY)))
-		file_make_link(location, path);
-	else
-		file_remove_tree(path);
+	file_make_link(location, path);
 }
 
 /* Moves everything but pg_control and backup_label from the stage into the data directory. */
@@ -159,258 +151,15 @@ static void unstage_data(void)
 	for (size_t i = 0; i < lengthof(directories); i++)
 		if (!file_exists(directories[i]))
 			file_move(file_join(STAGE, directories[i]), directories[i]);
-	file_move(SAVED_SLOT, SLOT);
 	for (size_t i = 0; i < lengthof(shared_directories); i++)
 		data_files_unstage(shared_directories[i].stage, shared_directories[i].path);
 	foreach (cell, file_names_in(TABLESPACES))
 		unstage_tablespace(file_join(TABLESPACES, lfirst(cell)));
 }
 
-/* ---------------------------------------------------------------- rewinding */
+/* ---------------------------------------------------------------- discarding */
 
-void rejoin_order_rewind(const struct control *control, struct wal_position replayed)
-{
-	uint8 *bytes = palloc(CONTROL_BYTES_MAX);
-
-	node_file->control_length = control_encode(control, bytes);
-	CONTROL_ASSERT(node_file->control_length <= sizeof(node_file->control));
-	memcpy(node_file->control, bytes, node_file->control_length);
-	node_file->replayed = replayed;
-	node_file->system_id = GetSystemIdentifier();
-	enter(REJOIN_ORDERED);
-}
-
-/* The link comes first, because that is how an undo finds the files. */
-static void stage_tablespace(const char *link, const char *location)
-{
-	char *stage = file_join(location, INNER_STAGE);
-
-	file_remove_tree(stage);
-	file_make_directory(stage);
-	file_make_link(stage, link);
-	fsync_fname(location, true);
-	fsync_fname(TABLESPACES, true);
-	data_files_move(file_join(location, TABLESPACE_VERSION_DIRECTORY),
-					file_join(stage, TABLESPACE_VERSION_DIRECTORY));
-	(void) rmdir(file_join(location, TABLESPACE_VERSION_DIRECTORY));
-}
-
-/* The primary's new tablespaces get a stage too, or pg_rewind would copy the files beside them over those that this machine has there. */
-static void stage_tablespaces(List *rows)
-{
-	ListCell *cell;
-
-	foreach (cell, file_names_in(TABLESPACES))
-	{
-		char *link = file_join(TABLESPACES, lfirst(cell));
-		char *location = file_link_target(link);
-
-		if (location != NULL)
-			stage_tablespace(link, location[0] == '/' ? location
-													  : psprintf("%s/" TABLESPACES "/%s", DataDir, location));
-	}
-	foreach (cell, rows)
-	{
-		char *link = psprintf(TABLESPACES "/%u", atooid(lfirst(cell)));
-
-		if (!file_exists(link))
-			stage_tablespace(link, strchr(lfirst(cell), ' ') + 1);
-	}
-}
-
-/*
- * pg_rewind takes the end of the WAL from pg_control, where it only covers the pages that were written.  It would leave diverged WAL
- * behind that point in place.  Version 15 also takes the timeline from the last checkpoint, which may have been on an earlier one (U18).
- */
-static void stage_data(ControlFileData *file, List *tablespaces)
-{
-	int copy;
-
-	file_make_directory(STAGE "/global");
-	file_move(SLOT, SAVED_SLOT);
-	stage_tablespaces(tablespaces);
-	for (size_t i = 0; i < lengthof(directories); i++)
-		file_move(directories[i], file_join(STAGE, directories[i]));
-	for (size_t i = 0; i < lengthof(shared_directories); i++)
-		data_files_move(shared_directories[i].path, shared_directories[i].stage);
-	file_make_link(file_join(DataDir, WAL_STAGE), STAGE "/" XLOGDIR);
-	file->minRecoveryPoint = node_file->replayed.lsn;
-	file->minRecoveryPointTLI = node_file->replayed.timeline;
-	if (COMPAT_REWIND_GOES_BY_CHECKPOINT)
-		file->checkPointCopy.ThisTimeLineID = node_file->replayed.timeline;
-	if ((copy = BasicOpenFile(STAGE "/" XLOG_CONTROL_FILE, O_WRONLY | O_CREAT)) >= 0)
-		(void) close(copy);
-	update_controlfile(STAGE, file, true);
-}
-
-/*
- * U18: until its first checkpoint, the primary's pg_control has a restartpoint on the timeline that it has left.  Version 15's pg_rewind would
- * take that for the current timeline.  In all versions, replay would start there if it precedes the last common checkpoint.  No slot keeps
- * that older WAL (U19), so a checkpoint during the rewind would remove it, and the node would have to clone.
- */
-static bool is_source_ready(const struct control *control)
-{
-	List *values;
-
-	return tunnel_query(control, "SELECT timeline_id FROM pg_control_checkpoint()", &values) &&
-		   (strtoul(linitial(values), NULL, 10) == control->term ||
-			tunnel_query(control, "CHECKPOINT", &values));
-}
-
-static bool run_pg_rewind(const struct control *control, bool is_dry_run)
-{
-	List *words = list_make4("pg_rewind", "--no-ensure-shutdown", "--target-pgdata=" STAGE,
-							 "--source-server=" TUNNEL_CONNINFO);
-
-	return tunnel_run(control, is_dry_run ? lappend(words, "--dry-run") : words);
-}
-
-/* pg_rewind creates no directory for a new tablespace, and fails if one has files, which a discard would then delete. */
-static bool prepare_tablespace(char *row)
-{
-	char *path = strchr(row, ' ') + 1;
-
-	return file_exists(psprintf(TABLESPACES "/%u", atooid(row))) ||
-		   (!file_exists(file_join(path, TABLESPACE_VERSION_DIRECTORY)) && file_try_make_directory(path));
-}
-
-/* These are only recycled files, which can take as much space as "max_wal_size". */
-static void remove_future_segments(int segment_bytes)
-{
-	ListCell *cell;
-
-	foreach (cell, file_names_in(XLOGDIR))
-	{
-		TimeLineID timeline;
-		XLogSegNo segment;
-
-		if (!IsXLogFileName((char *) lfirst(cell)))
-			continue;
-		XLogFromFileName((char *) lfirst(cell), &timeline, &segment, segment_bytes);
-		if (segment > node_file->replayed.lsn / segment_bytes)
-			file_remove_tree(file_join(XLOGDIR, lfirst(cell)));
-	}
-}
-
-/* U26: pg_rewind removes the segments that the primary lacks, although that may be waiting to fetch them for the archive. */
-static void keep_unarchived_segments(const struct control *control, List *wal_files)
-{
-	XLogSegNo end = control->fork.lsn / wal_segment_size;
-	TimeLineID timeline;
-	XLogSegNo segment;
-	ListCell *cell;
-
-	foreach (cell, wal_files)
-	{
-		const char *name = strchr(lfirst(cell), ' ') + 1;
-
-		if (!IsXLogFileName(name))
-			continue;
-		XLogFromFileName(name, &timeline, &segment, wal_segment_size);
-		end = Min(end, segment);
-	}
-	foreach (cell, control->archived_lsn != 0 ? file_names_in(WAL_STAGE) : NIL)
-	{
-		if (!IsXLogFileName((char *) lfirst(cell)))
-			continue;
-		XLogFromFileName((char *) lfirst(cell), &timeline, &segment, wal_segment_size);
-		if (segment >= control->archived_lsn / wal_segment_size && segment < end)
-			file_link(file_join(WAL_STAGE, lfirst(cell)), file_join(XLOGDIR, lfirst(cell)));
-	}
-}
-
-/* pg_rewind copies all of the primary's pg_wal before it removes any file, and a dry run does not notice that this cannot fit. */
-static bool has_room_for(List *wal_files)
-{
-	uint64 bytes = 0;
-	ListCell *cell;
-
-	foreach (cell, wal_files)
-		if (!file_exists(file_join(XLOGDIR, strchr(lfirst(cell), ' ') + 1)))
-			bytes += strtou64(lfirst(cell), NULL, 10);
-	if (!disk_has_less_than(XLOGDIR, bytes, 1))
-		return true;
-	ereport(LOG,
-			(errcode(ERRCODE_DISK_FULL), errmsg("paxoskv cannot rewind the data directory for lack of space"),
-			 errdetail("The primary's WAL would take another " UINT64_FORMAT " MB.", bytes >> 20),
-			 errhint("To avoid clones, leave room for twice \"max_wal_size\" in \"" XLOGDIR "\".")));
-	return false;
-}
-
-static bool refuse_rewind(const char *reason)
-{
-	ereport(LOG, (errmsg("paxoskv cannot rewind the data directory"), errdetail_internal("%s", reason)));
-	node_file->cannot_rewind = true;
-	return false;
-}
-
-/* U33: pg_rewind would succeed in these cases, but leave wrong data.  This also returns false if the primary does not answer. */
-static bool is_rewind_safe(const struct control *control, const ControlFileData *file)
-{
-	List *checksums;
-	List *history;
-
-	if (!tunnel_query(control, "SELECT data_page_checksum_version FROM pg_control_init()", &checksums) ||
-		!tunnel_read_history(control, &history))
-		return false;
-	/* It would delete the files of one through the link of the other. */
-	if (tablespaces_share_directory())
-		return refuse_rewind("Two tablespaces have the same directory.");
-	/* It copies the primary's pg_control, but not all pages. */
-	if (strtoul(linitial(checksums), NULL, 10) != file->data_checksum_version)
-		return refuse_rewind("Only one of this node and the primary has data checksums.");
-	if (local_wal_may_leave_hints(file->checkPoint, node_file->replayed, history))
-		return refuse_rewind(
-			"A transaction that the cluster has lost began before the last common checkpoint, and "
-			"may have left hint bits.");
-	return true;
-}
-
-/* Returns the next phase.  If nothing is rewound, the server starts, and its steward decides again. */
-static RejoinPhase rewind_data(void)
-{
-	struct control *control = palloc(sizeof(*control));
-	ControlFileData *file = read_control_file();
-	List *tablespaces;
-	List *wal_files;
-	ListCell *cell;
-
-	if (file->state != DB_SHUTDOWNED_IN_RECOVERY ||
-		!control_decode(control, node_file->control, node_file->control_length) ||
-		!is_source_ready(control) || !list_tablespaces(control, &tablespaces) ||
-		!is_rewind_safe(control, file) ||
-		!tunnel_query(control, "SELECT concat(size, ' ', name) FROM pg_ls_waldir()", &wal_files))
-		return REJOIN_NONE;
-	foreach (cell, tablespaces)
-		if (!prepare_tablespace(lfirst(cell)))
-		{
-			(void) refuse_rewind("The directory of a new tablespace is in use or cannot be created.");
-			return REJOIN_NONE;
-		}
-	remove_stage();
-	remove_future_segments((int) file->xlog_seg_size);
-	if ((node_file->cannot_rewind = !has_room_for(wal_files)))
-		return REJOIN_NONE;
-	enter(REJOIN_UNDO);
-	stage_data(file, tablespaces);
-	keep_unarchived_segments(control, wal_files);
-	/* A failure of the real run costs the data, so a dry run first reads all that it will need.  A lost connection must not cost a clone. */
-	if (!run_pg_rewind(control, true))
-	{
-		node_file->cannot_rewind = node_file->n_rewinds >= REWIND_ATTEMPTS && is_source_ready(control);
-		return REJOIN_UNDO;
-	}
-	enter(REJOIN_TAINTED);
-	if (!run_pg_rewind(control, false))
-		return REJOIN_TAINTED;
-	/* Without a label, pg_rewind has found nothing to do, although the primary has refused this WAL. */
-	if ((node_file->cannot_rewind = !file_exists(STAGE "/" BACKUP_LABEL_FILE)))
-		return REJOIN_UNDO;
-	ereport(LOG, (errmsg("paxoskv has rewound the data directory")));
-	return REJOIN_MOVING;
-}
-
-/* The server cannot run on half-rewound data, but its vote may be needed before there is a primary to clone.  So it gets an empty database. */
+/* The node's vote may be needed before there is a primary to clone, so it gets an empty database to run on. */
 static RejoinPhase discard_data(void)
 {
 	/* The postmaster checks the settings against the size of the WAL segments. */
@@ -434,7 +183,7 @@ static RejoinPhase discard_data(void)
 void rejoin_order_discard(void)
 {
 	node_file->system_id = read_control_file()->system_identifier;
-	enter(REJOIN_TAINTED);
+	enter(REJOIN_DISCARDING);
 }
 
 /* ---------------------------------------------------------------- cloning */
@@ -645,12 +394,12 @@ static RejoinPhase make_room_for_clone(void)
 {
 	/* A clone is complete only with this file.  Somebody may have cleaned up the stage. */
 	if (!file_exists(STAGE "/" XLOG_CONTROL_FILE))
-		return file_exists(directories[0]) ? REJOIN_NONE : REJOIN_TAINTED;
+		return file_exists(directories[0]) ? REJOIN_NONE : REJOIN_DISCARDING;
 	remove_data();
 	file_remove_tree(TABLESPACES);
 	file_remove_tree(REPLACE_SIGNAL_FILE);
 	file_remove_tree(STORAGE_FAULT_FILE);
-	node_file->is_disowned = node_file->cannot_rewind = false;
+	node_file->is_disowned = false;
 	ereport(LOG, (errmsg("paxoskv has replaced the data directory with a clone")));
 	return REJOIN_MOVING;
 }
@@ -664,9 +413,8 @@ static RejoinPhase take_step(void)
 		return REJOIN_NONE;
 	switch ((RejoinPhase) node_file->phase)
 	{
-		case REJOIN_ORDERED:
-			return rewind_data();
-		case REJOIN_TAINTED:
+		case REJOIN_DISPLACED:
+		case REJOIN_DISCARDING:
 			return discard_data();
 		case REJOIN_STAGED:
 			return make_room_for_clone();
@@ -676,9 +424,6 @@ static RejoinPhase take_step(void)
 			file_move(STAGE "/" BACKUP_LABEL_FILE, BACKUP_LABEL_FILE);
 			sync_directories();
 			file_move(STAGE "/" XLOG_CONTROL_FILE, XLOG_CONTROL_FILE);
-			break;
-		case REJOIN_UNDO:
-			unstage_data();
 			break;
 		case REJOIN_NONE:
 			break;

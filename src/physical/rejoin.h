@@ -1,5 +1,5 @@
 /*
- * rejoin.h - makes a node's data fit to follow the primary again, by pg_rewind or pg_basebackup (U15, U18, U20).
+ * rejoin.h - makes a node's data fit to follow the primary again, by a clone (U15, U20).
  */
 #ifndef PAXOSKV_PHYSICAL_REJOIN_H
 #define PAXOSKV_PHYSICAL_REJOIN_H
@@ -9,7 +9,7 @@
 #include "base/physical_files.h"
 #include "physical/rules/control.h"
 
-/* The replication slot that keeps WAL for the other members (U19).  It is the only one that outlasts a rewind. */
+/* The replication slot that keeps WAL for the other members (U19). */
 #define SLOT_NAME "paxoskv"
 
 /* U29: in the postmaster, deletes the log and all else that has made this server a node.  Its data stays. */
@@ -21,7 +21,6 @@ extern bool rejoin_stage_clone(const struct control *control);
 extern void rejoin_order_install(void);
 /* For the WAL keeper: frees the space of a clone that was interrupted, unless another one has begun. */
 extern void rejoin_remove_abandoned_clone(void);
-extern void rejoin_order_rewind(const struct control *control, struct wal_position replayed);
 /* In the postmaster or the startup process: the next rejoin replaces the data with an empty database, which then clones the primary. */
 extern void rejoin_order_discard(void);
 /* A job that carries out any such order, before the server starts.  It can be killed at any point.  The argument is unused. */

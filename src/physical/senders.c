@@ -14,7 +14,6 @@
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
-#include "common/relpath.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "replication/syncrep.h"
@@ -31,10 +30,8 @@
 #include "physical/senders.h"
 #include "physical/tablespaces.h"
 #include "physical/timelines.h"
-#include "physical/unreadable.h"
 #include "serving/guard/relay_role.h"
 #include "serving/relay/dial.h"
-#include "serving/session/builtins.h"
 #include "serving/term/term.h"
 #include "store/client/port.h"
 #include "store/client/replies.h"
@@ -299,25 +296,6 @@ static void override_settings(void)
 	worker_apply_settings(settings, lengthof(settings));
 }
 
-/*
- * U15: pg_rewind copies all that it finds in a tablespace's directory.  The other node stages the tablespaces that it knows of, but one that
- * is created meanwhile would get this machine's dumps in place of its own.  pg_rewind takes a file without a status for a deleted one.
- */
-static Datum stat_own_file(PG_FUNCTION_ARGS)
-{
-	const char *path = text_to_cstring(PG_GETARG_TEXT_PP(0));
-	char name[MAXPGPATH];
-	Oid tablespace;
-
-	StaticAssertStmt(MAXPGPATH == 1024, "the format has the length of a path");
-	if (unreadable_is_foreign(path))
-		PG_RETURN_NULL();
-	if (sscanf(path, "pg_tblspc/%u/%1023[^/]", &tablespace, name) == 2 &&
-		strcmp(name, TABLESPACE_VERSION_DIRECTORY) != 0)
-		PG_RETURN_NULL();
-	return pg_stat_file(fcinfo);
-}
-
 static bool is_primary_of(uint32 node_id, uint64 term)
 {
 	uint64 known;
@@ -364,7 +342,6 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 	if (strcmp(request, PROBE_REQUEST) != 0)
 		check_request(node_id, request);
 	override_settings();
-	(void) builtin_replace("pg_stat_file", stat_own_file);
 	am_db_walsender = false;
 	become_superuser(port);
 }
@@ -393,7 +370,7 @@ void paxoskv_role_keeper_main(Datum argument)
 	worker_connect(lacks_database ? Template1DbOid : InvalidOid);
 	worker_begin_transaction("maintaining the relay role");
 	relay_role_maintain();
-	/* This worker runs after every promotion, and so before any rewind. */
+	/* This worker runs after every promotion. */
 	tablespaces_drop_aborted();
 	worker_end_transaction();
 }

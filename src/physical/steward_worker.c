@@ -50,9 +50,6 @@
 /* While the server is between two steady states. */
 #define BUSY_TURN_MS 5
 #define REMINDER_MS 1000
-/* Each rewind ends the node's connections, so one that has not helped is repeated less and less often. */
-#define REWIND_PAUSE_MS UINT64CONST(1000)
-#define REWIND_PAUSES_MAX 30
 /* U12: how long commits without a quorum may hold up a shutdown. */
 #define STOP_MS 3000
 /* U26: how long the archiver then gets for the last segment, which has the acknowledged commits too. */
@@ -66,7 +63,6 @@ typedef struct StewardWorker
 	struct steward_facts facts;
 	struct wal_stock stock;
 	uint64 reminded_ms;
-	uint64 rewind_due_ms;
 	uint64 stuck_ms;       /* see help_past_fork() */
 	uint64 stopping_ms;    /* since when the server has been shutting down, or 0 */
 	const char *explained; /* the last obstacle that was logged */
@@ -97,13 +93,12 @@ static void take_stock(StewardWorker *worker)
 	LWLockRelease(ControlFileLock);
 	if (!is_intact)
 		ereport(FATAL, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("incorrect checksum in control file")));
-	*stock =
-		(struct wal_stock){.system_id = node_file->is_disowned ? 0 : file->system_identifier,
-						   .replayed = worker->facts.position,
-						   .acknowledged = node_file->acknowledged,
-						   .excused = node_file->excused,
-						   .is_replaceable = node_file->is_disowned || access(REPLACE_SIGNAL_FILE, F_OK) == 0,
-						   .cannot_rewind = node_file->cannot_rewind};
+	*stock = (struct wal_stock){.system_id = node_file->is_disowned ? 0 : file->system_identifier,
+								.replayed = worker->facts.position,
+								.acknowledged = node_file->acknowledged,
+								.excused = node_file->excused,
+								.is_replaceable =
+									node_file->is_disowned || access(REPLACE_SIGNAL_FILE, F_OK) == 0};
 	stock->needed = position_max(stock->replayed,
 								 (struct wal_position){file->minRecoveryPointTLI, file->minRecoveryPoint});
 	stock->needed = position_max(
@@ -143,7 +138,8 @@ static void describe_standby(StewardWorker *worker)
 	bool is_parked = receiver_describe(facts);
 
 	facts->position.lsn = GetXLogReplayRecPtr(&facts->position.timeline);
-	facts->is_rewind_unfinished = local_wal_is_rewind_unfinished();
+	/* U19: its restartpoints lag far behind.  If all nodes waited for those, they would free their segments in batches too large to recycle. */
+	facts->keep_lsn = facts->position.lsn;
 	facts->received = position_max(facts->received, facts->position);
 	/* PostgreSQL launches no receiver while replay has a backlog, which is no reason to blame the primary. */
 	if (!position_equals(facts->position, worker->position))
@@ -167,15 +163,6 @@ static void describe_standby(StewardWorker *worker)
 	if (worker->steward.stock.is_replaceable && !node_file->is_disowned && postmaster_hold() == HOLD_NONE &&
 		access(REPLACE_SIGNAL_FILE, F_OK) != 0)
 		facts->clone = JOB_FAILED;
-	if (facts->is_streaming)
-	{
-		node_file->cannot_rewind = false;
-		node_file->n_rewinds = 0;
-	}
-	/* A damaged page does not endanger a rewind, and the node is of more use to the cluster if it streams. */
-	if (facts->verdict == VERDICT_DIVERGED && storage_is_only_damaged())
-		facts->is_unfit = pg_atomic_read_u32(&physical_board->is_disk_full) != 0;
-	facts->has_just_rewound = facts->now_ms < worker->rewind_due_ms;
 }
 
 /* U11: the flushed position is read last, so that it covers whatever a sender that is gone has had acknowledged. */
@@ -276,7 +263,7 @@ static void start_clone(StewardWorker *worker)
 		: steward_is_foreign(&worker->steward.stock, control) ? "This node does not have the cluster's data."
 		: steward_has_lost_wal(&worker->steward, &worker->facts) ? "This node has lost WAL that it once had."
 		: worker->facts.verdict == VERDICT_TOO_OLD ? "The primary no longer has the WAL that this node needs."
-												   : "This node's data cannot be rewound.";
+												   : "This node has WAL that the primary lacks.";
 
 	ereport(LOG, (errmsg("paxoskv is cloning the primary, node %u", control->primary_id),
 				  errdetail_internal("%s", reason)));
@@ -296,8 +283,6 @@ static void stop_clone(StewardWorker *worker)
 		while (waitpid(-worker->clone_job, NULL, 0) > 0)
 			continue;
 	worker->clone_job = 0;
-	/* A rewind needs less space, and whatever has ruled it out may have passed.  But that must not keep the node from making room. */
-	node_file->cannot_rewind &= worker->facts.needs_room;
 	if (lacking != 0)
 	{
 		const char *trouble = psprintf("This node needs at least another " UINT64_FORMAT
@@ -376,11 +361,6 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 				restart(SIGINT, "to replay the WAL that it has received");
 			timelines_forget_after(stock->needed.timeline);
 			restart(SIGINT, "to leave a timeline of which it has no WAL");
-		case ACTION_REWIND:
-			node_file->excused = floor;
-			node_file->n_rewinds++;
-			rejoin_order_rewind(control, stock->replayed);
-			restart(SIGINT, "to rewind it");
 		case ACTION_INSTALL:
 			rejoin_order_install();
 			restart(SIGQUIT, "to install the clone");
@@ -514,8 +494,6 @@ static const char *find_obstacle(const StewardWorker *worker)
 			   "\"" REPLACE_SIGNAL_FILE "\" in its data directory.";
 	if (control->primary_id == 0 && steward_has_lost_wal(&worker->steward, &worker->facts))
 		return "This node has lost WAL that it once had, so it cannot vote until it has cloned a primary.";
-	if (worker->facts.verdict == VERDICT_DIVERGED && worker->facts.is_unfit)
-		return "This node has to be rewound, but its disk is full or failing.";
 	return NULL;
 }
 
@@ -660,7 +638,6 @@ void paxoskv_steward_main(Datum argument)
 	/* An action may have been left half done. */
 	if (pg_atomic_exchange_u32(&physical_board->has_steward_run, 1) != 0)
 		restart(SIGQUIT, "because its steward has failed");
-	worker.rewind_due_ms = boot_clock_ms() + Min(node_file->n_rewinds, REWIND_PAUSES_MAX) * REWIND_PAUSE_MS;
 	(void) primary_worker_attach(TERM_KEEPER);
 	(void) prctl(PR_SET_CHILD_SUBREAPER, 1);
 	/* The postmaster has removed the link that it had at first. */

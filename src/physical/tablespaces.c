@@ -1,8 +1,8 @@
 /*
  * tablespaces.c - keeps this node's links in pg_tblspc in line with the cluster's tablespaces.
  *
- * A tablespace can have another directory on each node.  PostgreSQL also leaves links behind that belong to no tablespace, which would keep
- * pg_rewind from working.
+ * A tablespace can have another directory on each node.  PostgreSQL also leaves links behind that belong to no tablespace, which a
+ * clone would copy.
  */
 #include "postgres.h"
 
@@ -60,16 +60,6 @@ char *tablespace_locate(Oid tablespace, const char *path)
 	char *location = file_link_target(psprintf(TABLESPACES "/%u", tablespace));
 
 	return location != NULL ? location : is_taken(path) ? NULL : pstrdup(path);
-}
-
-bool tablespaces_share_directory(void)
-{
-	ListCell *cell;
-
-	foreach (cell, file_names_in(TABLESPACES))
-		if (count_links_to(file_join(TABLESPACES, lfirst(cell))) > 1)
-			return true;
-	return false;
 }
 
 /* ---------------------------------------------------------------- on the primary */

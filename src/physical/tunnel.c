@@ -1,5 +1,5 @@
 /*
- * tunnel.c - runs pg_rewind and pg_basebackup against the primary, and the other programs of a job.
+ * tunnel.c - runs pg_basebackup against the primary, and the other programs of a job.
  */
 #include "postgres.h"
 

@@ -1,8 +1,7 @@
 /*
  * unreadable.c - files in the data directory that the server cannot read, such as a file system's lost+found.
  *
- * They can be hidden from pg_rewind, which lists the files with SQL.  A base backup has no hook, and fails, so health has to report them
- * before a node needs a clone.
+ * A base backup fails on them, and has no hook, so health has to report them before a node needs a clone.
  */
 #include "postgres.h"
 
@@ -12,7 +11,6 @@
 #include "access/xlog_internal.h"
 #include "common/file_utils.h"
 #include "common/relpath.h"
-#include "common/string.h"
 #include "storage/fd.h"
 #include "utils/timestamp.h"
 
@@ -27,17 +25,6 @@
 static bool is_denied(const char *path, int mode)
 {
 	return access(path, mode) != 0 && errno == EACCES;
-}
-
-/* pg_rewind would delete its own copy of a file that is hidden from it, so a relation's must never be. */
-bool unreadable_is_foreign(const char *path)
-{
-	struct stat status;
-
-	if (!is_denied(path, R_OK))
-		return false;
-	return pg_str_endswith(psprintf("/%s", path), "/lost+found") ||
-		   (strchr(path, '/') == NULL && stat(path, &status) == 0 && S_ISREG(status.st_mode));
 }
 
 /* A base backup skips these too, except for the files of relations, which are too many to test, and which the server has made itself. */

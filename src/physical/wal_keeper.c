@@ -2,7 +2,7 @@
  * wal_keeper.c - the background worker that retains WAL for the other members (U19), and does whatever else may have to wait for a disk.
  *
  * Any node can become the primary, and has to have the WAL that the others then need.  So each keeps one replication slot of its own, at
- * the oldest checkpoint that any member has reported.
+ * the oldest position that any member has reported.
  */
 #include "postgres.h"
 
@@ -136,12 +136,7 @@ static void retain_wal(WalKeeper *keeper)
 	XLogRecPtr redo;
 
 	GetOldestRestartPoint(&redo, &timeline);
-	/*
-	 * A standby's restartpoints lag by a whole checkpoint or more.  If all nodes waited for those, they would free their segments in batches
-	 * too large to recycle, and bulk loads would have to create new ones.  So a standby reports the checkpoints that it has replayed.
-	 */
-	if (redo > pg_atomic_read_u64(&physical_board->keep_lsn))
-		pg_atomic_write_u64(&physical_board->keep_lsn, redo);
+	pg_atomic_write_u64(&physical_board->keep_lsn, redo);
 	if (MyReplicationSlot == NULL)
 		acquire_slot();
 	advance_slot(keeper, redo);

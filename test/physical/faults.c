@@ -121,7 +121,7 @@ static bool is_intact(const struct node *node)
 
 	return store_of(&world.control.config, node->id) == node->store && !data->is_rogue &&
 		   !data->is_replaceable && data->system_id == world.control.system_id &&
-		   node->rewind_source == NULL && lsn_of(data->needed) <= lsn_of(data->flushed) &&
+		   lsn_of(data->needed) <= lsn_of(data->flushed) &&
 		   !position_is_before(data->flushed->position, position_max(node->lost, floor_of(node)));
 }
 

@@ -247,7 +247,7 @@ static bool has_orphaned_sender(struct node *primary)
 	return false;
 }
 
-/* U23: an undisturbed transfer or stop takes one term and less than a timeout, and no node has to rewind or clone. */
+/* U23: an undisturbed transfer or stop takes one term and less than a timeout, and no node has to clone. */
 static void time_handover(void)
 {
 	const struct control *control = &world.control;
@@ -272,6 +272,23 @@ static void time_handover(void)
 		fail("the successor does not win after a clean handover");
 }
 
+/* A reload reaches the nodes one by one, and at any moment between two renewals. */
+static void change_timeouts(uint32_t timeout_ms)
+{
+	uint64_t term = world.control.term;
+
+	EACH_NODE (node)
+	{
+		node->timeout_ms = timeout_ms;
+		for (uint32_t n = below(DEFAULT_TIMEOUT_MS / 4 / TICK_MS); n > 0; n--)
+			tick();
+	}
+	for (uint32_t ms = 0; ms < 2 * DEFAULT_TIMEOUT_MS; ms += TICK_MS)
+		tick();
+	if (world.control.term != term)
+		fail("a change of the timeout costs a term");
+}
+
 static void run(uint64_t seed)
 {
 	choose_theme(seed);
@@ -288,6 +305,11 @@ static void run(uint64_t seed)
 		fail(world.hazard);
 	if (world.is_ruinous)
 		return;
+	if (seed % 4 == 2)
+	{
+		change_timeouts(20 * DEFAULT_TIMEOUT_MS);
+		change_timeouts(DEFAULT_TIMEOUT_MS);
+	}
 	if (world.control.voters.size >= 3 && chance(60))
 		time_failover();
 	else

@@ -72,22 +72,6 @@ static void candidacy(void)
 	EXPECT(reported_flags() == REPORT_VOTES);
 }
 
-/* U41: the WAL that a rewind has copied does not raise the node's vote, and need not be reported before a clone. */
-static void unfinished_rewind(void)
-{
-	start_in_vacant_term();
-	stock.needed.lsn = ++stock.replayed.lsn + 1;
-	stock.is_consistent = false;
-	facts.is_rewind_unfinished = true;
-	park();
-	publish(CONTROL_REPORT);
-	vote(1, CANDIDACY, END_LSN);
-	EXPECT(control_can_win(control, 0));
-	elect(1);
-	facts.verdict = VERDICT_DIVERGED;
-	EXPECT(step() == ACTION_CLONE);
-}
-
 /* An election waits for the votes, so any change is reported at once. */
 static void urgent_votes(void)
 {
@@ -282,7 +266,6 @@ static void own_fault(void)
 	EXPECT(!blames_primary());
 	start_streaming();
 	facts.verdict = VERDICT_DIVERGED;
-	facts.is_unfit = true;
 	park();
 	EXPECT(!blames_primary());
 	start_streaming();
@@ -361,109 +344,6 @@ static void foreign_data(void)
 	EXPECT(step() == ACTION_CLONE);
 }
 
-/* The term is not established yet. */
-static void start_diverged(void)
-{
-	form(3, 3);
-	elect(1);
-	start(2);
-	facts.verdict = VERDICT_DIVERGED;
-	park();
-	publish(CONTROL_REPORT);
-}
-
-/* U15: a rewind risks the data, so it waits until the term is established, unless that needs this node or takes too long. */
-static void rewind_waits(void)
-{
-	start_diverged();
-	EXPECT(step() == ACTION_NONE && ask() == 0);
-	renew(END_LSN);
-	EXPECT(step() == ACTION_REWIND);
-	start_diverged();
-	facts.live = 0x03;
-	EXPECT(step() == ACTION_REWIND);
-	start_diverged();
-	EXPECT(step_after(5 * TIMEOUT_MS) == ACTION_REWIND);
-}
-
-static void report_divergence(uint32_t id)
-{
-	vote(id, CANDIDACY, END_LSN + 1);
-}
-
-/* Returns how long node 2 waits before it rewinds. */
-static uint64_t rewind_delay_ms(uint32_t live)
-{
-	uint64_t delay_ms = 0;
-
-	start(2);
-	facts.live = live;
-	facts.verdict = VERDICT_DIVERGED;
-	stock.replayed.lsn = ++stock.needed.lsn;
-	park();
-	publish(CONTROL_REPORT);
-	for (; step() != ACTION_REWIND && delay_ms < 100 * TIMEOUT_MS; facts.now_ms += TIMEOUT_MS)
-		delay_ms += TIMEOUT_MS;
-	return delay_ms;
-}
-
-static void elect_among_diverged(uint32_t n_voters, uint32_t n_members, uint32_t primary_id,
-								 uint32_t diverged_id)
-{
-	form(n_voters, n_members);
-	elect(primary_id);
-	report_divergence(diverged_id);
-}
-
-/* U15: nodes whose absence would cost the log its majority rewind one at a time, and the first one does not wait for the others. */
-static void rewinds_take_turns(void)
-{
-	elect_among_diverged(3, 3, 1, 3);
-	EXPECT(rewind_delay_ms(0x07) == 0);
-	elect_among_diverged(3, 3, 3, 1);
-	EXPECT(rewind_delay_ms(0x07) == 5 * TIMEOUT_MS);
-	elect_among_diverged(3, 3, 1, 3);
-	EXPECT(rewind_delay_ms(0x03) == 30 * TIMEOUT_MS);
-	elect_among_diverged(3, 4, 1, 4);
-	EXPECT(rewind_delay_ms(0x03) == 0);
-	elect_among_diverged(5, 5, 3, 1);
-	renew(END_LSN);
-	EXPECT(rewind_delay_ms(0x1f) == 0);
-
-	/* A position says nothing about a later term, or while there is no fork. */
-	elect_among_diverged(3, 3, 1, 3);
-	EXPECT(control_has_diverged(control, 2));
-	end_term(0);
-	report_divergence(3);
-	EXPECT(!control_has_diverged(control, 2));
-	elect_among_diverged(3, 3, 1, 3);
-	control->term++;
-	EXPECT(!control_has_diverged(control, 2));
-}
-
-/* U16: a rewind also needs a sound disk, a pause after the last attempt, a primary, and a report of the position in its term. */
-static void rewind_prerequisites(void)
-{
-	start_diverged();
-	renew(END_LSN);
-	facts.is_unfit = true;
-	EXPECT(step() == ACTION_NONE);
-	facts.is_unfit = false;
-	facts.has_just_rewound = true;
-	EXPECT(step() == ACTION_NONE);
-	facts.has_just_rewound = false;
-	end_term(0);
-	publish(CONTROL_REPORT);
-	EXPECT(step_after(60 * TIMEOUT_MS) == ACTION_NONE);
-	elect(1);
-	end_term(0);
-	elect(1);
-	renew(END_LSN);
-	EXPECT(step() == ACTION_NONE);
-	publish(CONTROL_REPORT);
-	EXPECT(step() == ACTION_REWIND);
-}
-
 /* U16: a clone follows the report of the position.  After a failure it pauses for longer each time, until the term changes. */
 static void clone_attempts(void)
 {
@@ -483,8 +363,6 @@ static void clone_attempts(void)
 	}
 	end_term(0);
 	elect(1);
-	EXPECT(step() == ACTION_STOP_CLONE);
-	publish(CONTROL_REPORT);
 	EXPECT(step() == ACTION_CLONE);
 }
 
@@ -544,10 +422,24 @@ static void discarding(void)
 	EXPECT(park() == ACTION_CLONE);
 }
 
+/* U16, U17: a node that has discarded its data goes on voting, unless it has acknowledged more WAL since. */
+static void discarded_wal(void)
+{
+	establish(3, 3);
+	report_ready(2, END_LSN);
+	end_term(0);
+	start(2);
+	stock.is_replaceable = true;
+	stock.excused = stock.acknowledged = (struct wal_position){2, END_LSN};
+	park();
+	EXPECT(reported_flags() == (REPORT_VOTES | REPORT_IS_REPLACEABLE));
+	stock.acknowledged.lsn++;
+	EXPECT(reported_flags() == (REPORT_IS_DAMAGED | REPORT_IS_REPLACEABLE));
+}
+
 const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(restarted_primary),
 											 SCENARIO(candidacy),
-											 SCENARIO(unfinished_rewind),
 											 SCENARIO(urgent_votes),
 											 SCENARIO(rivals),
 											 SCENARIO(inaccessible_candidate),
@@ -561,9 +453,7 @@ const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(delayed_fence),
 											 SCENARIO(unused_history_file),
 											 SCENARIO(foreign_data),
-											 SCENARIO(rewind_waits),
-											 SCENARIO(rewinds_take_turns),
-											 SCENARIO(rewind_prerequisites),
 											 SCENARIO(clone_attempts),
 											 SCENARIO(discarding),
+											 SCENARIO(discarded_wal),
 											 {0}};

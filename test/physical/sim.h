@@ -40,8 +40,6 @@ struct data
 {
 	uint64_t system_id;
 	bool is_replaceable;
-	bool cannot_rewind;
-	bool is_rewind_unfinished;
 	bool is_rogue; /* it was promoted without the steward */
 	Wal written;
 	Wal flushed;
@@ -52,13 +50,12 @@ struct data
 	uint64_t oldest_lsn;
 };
 
-/* These are kept beside the data, and survive a rewind or a clone. */
+/* These are kept beside the data, and survive a clone. */
 struct notes
 {
 	struct wal_position acknowledged;
 	struct wal_position synced; /* what a power loss leaves of that */
 	struct wal_position excused;
-	uint32_t n_rewinds; /* how many were ordered since the node last streamed */
 };
 
 /* A sender can outlive its receiver, and an acknowledgment can be on its way for that long. */
@@ -95,7 +92,6 @@ struct server
 	uint64_t stop_ms;               /* from then on, a primary writes only its shutdown checkpoint */
 	bool has_last_checkpoint;
 	bool has_joined;
-	uint64_t rewind_due_ms;
 
 	Wal replayed;
 	enum receiver_state receiver;
@@ -159,12 +155,9 @@ struct node
 	struct control base;
 	uint64_t learned_slot;
 	struct paxos_config config; /* that of its consensus core, which can be ahead of its fold */
-	struct node *rewind_source;
-	uint64_t rewind_term;
-	struct data rewound; /* the result of the rewind under way, if it has a system ID */
 	struct server server;
 	uint32_t n_restarts; /* since the faults have ended */
-	uint32_t n_copies;   /* likewise: rewinds and clones */
+	uint32_t n_copies;   /* likewise */
 };
 
 struct entry
@@ -237,8 +230,6 @@ void oracle_show(Wal wal);
 void oracle_join(const struct node *node);
 void oracle_promote(const struct node *node, uint32_t timeline);
 void oracle_receive(const struct node *node, Wal record);
-void oracle_order_rewind(const struct node *node);
-void oracle_rewind(const struct node *node);
 void oracle_clone(const struct node *node);
 void oracle_discard(const struct node *node);
 void oracle_restart(struct node *node);

@@ -8,7 +8,7 @@ static bool is_linked(const struct node *a, const struct node *b)
 	return is_running(b) && is_stalled(a, STALL_WAL_LINK) == is_stalled(b, STALL_WAL_LINK);
 }
 
-/* Streams, rewinds and clones all name the term whose primary they want. */
+/* Streams and clones both name the term whose primary they want. */
 bool serves_term(const struct node *source, uint64_t term, const struct node *client)
 {
 	return is_linked(client, source) && source->server.is_primary && source->server.term == term;
@@ -26,8 +26,7 @@ struct wal_stock stock_of(const struct node *node)
 							  .excused = node->notes.excused,
 							  .newest_timeline = data->newest_timeline,
 							  .is_consistent = replayed.lsn >= lsn_of(data->needed),
-							  .is_replaceable = data->is_replaceable,
-							  .cannot_rewind = data->cannot_rewind};
+							  .is_replaceable = data->is_replaceable};
 }
 
 void flush_wal(struct node *node)
@@ -89,8 +88,6 @@ static struct sender *admit(struct node *primary, struct node *node)
 
 static void acknowledge(struct node *node)
 {
-	if (node->data.is_rewind_unfinished)
-		return;
 	note_acknowledgment(node);
 	node->server.upstream->in_transit_lsn = lsn_of(node->data.flushed);
 }
@@ -114,7 +111,6 @@ static void connect_receiver(struct node *node)
 	if (server->verdict != VERDICT_NONE || (server->upstream = admit(primary, node)) == NULL)
 		return;
 	server->receiver = RECEIVER_STREAMING;
-	node->notes.n_rewinds = 0;
 	server->connection = server->upstream->connection;
 	node->data.newest_timeline = primary->data.newest_timeline;
 	acknowledge(node);
@@ -221,7 +217,6 @@ void run_standby(struct node *node)
 	}
 	if (server->replayed != node->data.flushed && proceeds(node, STALL_REPLAY))
 		replay(node);
-	node->data.is_rewind_unfinished &= lsn_of(server->replayed) < lsn_of(node->data.needed);
 	if (server->receiver == RECEIVER_ABSENT && server->replayed == node->data.flushed)
 		server->receiver = RECEIVER_PARKED;
 	if (server->is_cloning && server->clone == JOB_PENDING)

@@ -40,7 +40,7 @@ enum login_outcome
 enum login_purpose
 {
 	LOGIN_TO_STREAM = 1,
-	LOGIN_TO_REWIND = 2,
+	LOGIN_TO_CLONE = 2,
 	LOGIN_TO_RELAY = 3
 };
 

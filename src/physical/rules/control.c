@@ -78,15 +78,6 @@ bool control_has_flag(const struct control *control, int place, enum report_flag
 	return report->term == control->term && (report->flags & flag) != 0;
 }
 
-/* U16: a node reports the end of its WAL before it rewinds. */
-bool control_has_diverged(const struct control *control, int place)
-{
-	const struct control_report *report = &control->nodes[place].report;
-
-	return control->primary_id != 0 && report->term == control->term &&
-		   report->position.timeline < control->term && position_is_before(control->fork, report->position);
-}
-
 uint64_t control_primary_lsn(const struct control *control)
 {
 	int place = control_place(control, control->primary_id);
@@ -268,7 +259,7 @@ static void claim(struct control *control, int place, const struct control_comma
 	control->primary_id = control->config.members[place].node_id;
 	control->primary_life = node->report.life;
 	control->fork = node->floor = node->report.position;
-	/* U19: checkpoints after the fork no longer count, and rewinds begin at the winner's last one. */
+	/* U19: positions beyond the fork no longer count, because a clone can need the WAL from there on. */
 	for (uint32_t i = 0; i < control->config.n_members && command->report.keep_lsn != 0; i++)
 		if (control->nodes[i].report.keep_lsn > command->report.keep_lsn)
 			control->nodes[i].report.keep_lsn = command->report.keep_lsn;

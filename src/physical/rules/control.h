@@ -77,7 +77,7 @@ struct control_report
 	uint32_t flags;
 	uint64_t system_id;
 	struct wal_position position;        /* durable on that node, and not beyond the end of its WAL */
-	uint64_t keep_lsn;                   /* U19: the redo position of its last checkpoint, or 0 */
+	uint64_t keep_lsn;                   /* U19: it may need the WAL from here on; or 0 */
 	char address[PAXOS_ADDRESS_MAX + 1]; /* of its SQL port */
 };
 
@@ -195,8 +195,6 @@ bool control_can_win(const struct control *control, int place);
 bool control_has_report_of(const struct control *control, int place, uint64_t life);
 /* Whether the node's last report is of this term, and has that flag. */
 bool control_has_flag(const struct control *control, int place, enum report_flag flag);
-/* Whether the node's last report shows WAL beyond the fork of the current term. */
-bool control_has_diverged(const struct control *control, int place);
 bool voters_have_majority(struct voter_set set, uint32_t places);
 bool control_voters_are_changing(const struct control *control);
 /* The voters of a configuration that is about to follow the current one, by their places in the current one. */

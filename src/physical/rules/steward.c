@@ -5,15 +5,12 @@
 
 #define RENEWALS_PER_TIMEOUT 5
 #define REPORTS_PER_TIMEOUT 2
-/* U5: how long a candidate waits for the votes of live nodes, because one that is ahead of it would have to rewind. */
+/* U5: how long a candidate waits for the votes of live nodes, because one that is ahead of it would have to clone. */
 #define VOTE_GRACE_MS 300
 /* How long a vacant term is left to the node that was asked to take it. */
 #define SUCCESSOR_GRACE_MS 1000
 /* Before it resigns or restarts, a primary gives its last commits and replies this long. */
 #define LINGER_MS 300
-/* See may_risk_data() and is_turn_to_rewind(). */
-#define REWIND_SHORT_TIMEOUTS 5
-#define REWIND_LONG_TIMEOUTS 30
 /* See has_had_its_chance(). */
 #define PROMOTION_TIMEOUTS 60
 #define ADMISSION_TIMEOUTS 2
@@ -67,7 +64,7 @@ static bool has_unused_timeline(const struct wal_stock *stock, const struct cont
 	return !steward_is_foreign(stock, control) && stock->newest_timeline > stock->needed.timeline;
 }
 
-/* Whether the node is known to have had more WAL than it has replayed, and no rewind has removed that. */
+/* Whether the node is known to have had more WAL than it has replayed, and has not discarded that itself. */
 static bool had_more_wal(const struct wal_stock *stock, const struct steward_facts *facts)
 {
 	int place = control_place(facts->control, facts->node_id);
@@ -149,29 +146,20 @@ static bool is_elected(const struct turn *t)
 	return t->control->primary_id == t->facts->node_id && t->control->primary_life == t->facts->life;
 }
 
-/* pg_rewind finds the changed pages in the WAL, so it needs all of that. */
+/* U15: a node that cannot follow the primary as it is has only this way back. */
 static bool needs_clone(const struct turn *t)
 {
-	const struct wal_stock *stock = &t->steward->stock;
-
-	if (steward_is_foreign(stock, t->control) || steward_has_lost_wal(t->steward, t->facts))
-		return true;
-	return t->facts->verdict == VERDICT_TOO_OLD ||
-		   (t->facts->verdict == VERDICT_DIVERGED && (!stock->is_consistent || stock->cannot_rewind));
+	return steward_is_foreign(&t->steward->stock, t->control) || steward_has_lost_wal(t->steward, t->facts) ||
+		   t->facts->verdict != VERDICT_NONE;
 }
 
-/*
- * U16: the node's votes must go on covering the WAL that it is about to give up.  Its floor may do that already, but the others also need
- * a report of this term to tell its rewind from a failure.
- */
+/* U16: the node's votes must go on covering the WAL that it is about to give up. */
 static bool is_position_published(const struct turn *t)
 {
 	const struct wal_stock *stock = &t->steward->stock;
-	const struct control_report *report = &t->control->nodes[t->place].report;
 
 	return steward_is_foreign(stock, t->control) ||
-		   (report->term == t->control->term &&
-			(t->facts->is_rewind_unfinished || position_equals(report->position, stock->replayed)));
+		   position_equals(t->control->nodes[t->place].report.position, stock->replayed);
 }
 
 static bool wants_clone(const struct turn *t)
@@ -187,57 +175,9 @@ static bool should_clone(const struct turn *t)
 	return wants_clone(t) && t->facts->now_ms >= t->steward->clone_due_ms;
 }
 
-/* The places of the other members whose WAL goes beyond the fork. */
-static uint32_t others_diverged(const struct turn *t)
-{
-	uint32_t places = 0;
-
-	for (int i = 0; i < (int) t->control->config.n_members; i++)
-		places |= (uint32_t) control_has_diverged(t->control, i) << i;
-	return places & ~(1u << t->place);
-}
-
-/*
- * A failed rewind costs the data.  Until the term is established, that may be one of only two copies of a commit.  So the node waits, and
- * much longer if the others seem able to establish it by streaming.  A report can be stale, so neither wait is endless.
- */
-static bool may_risk_data(const struct turn *t)
-{
-	uint32_t others = t->facts->live & ~(1u << t->place) & ~others_diverged(t);
-	uint32_t able = others & ~others_with(t, REPORT_VOTES | REPORT_IS_DAMAGED | REPORT_IS_CUT_OFF);
-	uint64_t timeouts =
-		voters_have_majority(t->control->next_voters, able) ? REWIND_LONG_TIMEOUTS : REWIND_SHORT_TIMEOUTS;
-
-	return t->control->is_established || !voters_have_majority(t->control->next_voters, others) ||
-		   has_lasted(t, t->steward->term_ms, timeouts * t->facts->timeout_ms);
-}
-
-/*
- * U15: a server is down while it rewinds.  If too many left at once, the log would lose its majority and the primary its term, which would
- * also interrupt their rewinds.  So they take turns, in the order of their places.  The node ahead may be unable to rewind, or may have
- * failed, so neither wait is endless.
- */
-static bool is_turn_to_rewind(const struct turn *t)
-{
-	uint32_t live = t->facts->live;
-	uint32_t ahead = others_diverged(t) & t->control->next_voters.places & (~live | ((1u << t->place) - 1));
-	uint64_t timeouts = (ahead & ~live) != 0 ? REWIND_LONG_TIMEOUTS : REWIND_SHORT_TIMEOUTS;
-
-	return ahead == 0 || steward_is_dispensable(t->control, live & ~ahead, t->facts->node_id) ||
-		   has_lasted(t, t->steward->term_ms, timeouts * t->facts->timeout_ms);
-}
-
-/* pg_rewind copies the primary's WAL before it removes any file. */
-static bool should_rewind(const struct turn *t)
-{
-	return has_other_primary(t) && !needs_clone(t) && t->facts->verdict == VERDICT_DIVERGED &&
-		   !t->facts->is_unfit && !t->facts->has_just_rewound && may_risk_data(t) && is_turn_to_rewind(t) &&
-		   is_position_published(t);
-}
-
 static bool should_follow(const struct turn *t)
 {
-	return has_other_primary(t) && !needs_clone(t) && t->facts->verdict == VERDICT_NONE;
+	return has_other_primary(t) && !needs_clone(t);
 }
 
 /* A new primary may need a while to end its recovery. */
@@ -367,7 +307,6 @@ static const struct transition
 	{IN(FENCED), is_elected, STEWARD_PROMOTING, ACTION_PROMOTE},
 	{IN(FENCED), should_discard, STEWARD_RESTARTING, ACTION_DISCARD},
 	{IN(FENCED), should_clone, STEWARD_CLONING, ACTION_CLONE},
-	{IN(FENCED), should_rewind, STEWARD_RESTARTING, ACTION_REWIND},
 	{IN(FENCED), should_follow, STEWARD_FOLLOWING, ACTION_FOLLOW},
 	{IN(FOLLOWING), should_leave_term, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FOLLOWING), is_parked, STEWARD_FENCING, ACTION_FENCE},
@@ -609,11 +548,8 @@ static void describe(const struct turn *t, struct control_command *command)
 		report->system_id = steward->stock.system_id;
 		report->position = facts->position;
 	}
-	/* U41: the node cannot be elected yet.  If the copied WAL raised its vote, a node with less WAL could not be elected either. */
-	if (facts->is_rewind_unfinished)
-		report->position = (struct wal_position){0};
-	else if (steward_has_joined_term(steward, facts) && is_in(steward, STANDBY) && !facts->is_unfit &&
-			 !position_is_before(facts->position, steward->primary_positions[1]))
+	if (steward_has_joined_term(steward, facts) && is_in(steward, STANDBY) && !facts->is_unfit &&
+		!position_is_before(facts->position, steward->primary_positions[1]))
 		report->flags |= REPORT_IS_READY;
 	if (is_in(steward, STANDBY) && has_other_primary(t) && is_cut_off(t))
 		report->flags |= REPORT_IS_CUT_OFF;
@@ -779,11 +715,20 @@ static uint32_t choose_as_primary(const struct turn *t, struct control_command *
 	return CONTROL_TRANSFER;
 }
 
+/* After the timeout has been raised, the standbys go by the old one until they have a renewal with the new one. */
+static uint64_t report_interval_ms(const struct turn *t, const struct control_command *command)
+{
+	uint32_t own_ms = t->facts->timeout_ms;
+	uint32_t folded_ms = t->control->renewal.timeout_ms;
+
+	if ((command->report.flags & REPORT_RENEWS) == 0)
+		return own_ms / REPORTS_PER_TIMEOUT;
+	return (own_ms < folded_ms ? own_ms : folded_ms) / RENEWALS_PER_TIMEOUT;
+}
+
 static uint32_t choose(const struct turn *t, const struct term_lease *lease, struct control_command *command)
 {
-	bool renews = (command->report.flags & REPORT_RENEWS) != 0;
-	bool is_due = has_lasted(t, t->steward->reported_ms,
-							 t->facts->timeout_ms / (renews ? RENEWALS_PER_TIMEOUT : REPORTS_PER_TIMEOUT));
+	bool is_due = has_lasted(t, t->steward->reported_ms, report_interval_ms(t, command));
 	uint32_t kind;
 
 	if (should_step_down(t))
@@ -819,7 +764,7 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 	if (command->kind == CONTROL_DEPOSE &&
 		(is_in(steward, IN(RELEASING)) || (is_in(steward, IN(RESIGNED)) && facts->is_stopping)))
 		command->report.flags |= REPORT_SHUTS_DOWN;
-	/* U19: a node that has neither won nor joined the term may have a checkpoint after the fork, and needs the WAL from an earlier one. */
+	/* U19: a node that has neither won nor joined the term may have WAL beyond the fork, but its clone can need the WAL from the fork on. */
 	if (command->kind == CONTROL_CLAIM || steward_has_joined_term(steward, facts))
 		command->report.keep_lsn = facts->keep_lsn;
 	if (command->kind == CONTROL_REPORT)

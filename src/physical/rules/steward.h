@@ -47,10 +47,9 @@ enum steward_action
 	ACTION_ISOLATE,  /* admit only the successor's sender, and terminate the others */
 	ACTION_END_TERM, /* run no more statements */
 	/* The others restart the server. */
-	ACTION_FORGET,  /* delete the timelines after that of the stock's "needed" */
-	ACTION_REWIND,  /* save the floor as the stock's "excused", and rewind */
-	ACTION_INSTALL, /* replace the data with the staged copy */
-	ACTION_DISCARD, /* unless WAL was lost, save the floor likewise; then delete the data to make room for a copy */
+	ACTION_FORGET,    /* delete the timelines after that of the stock's "needed" */
+	ACTION_INSTALL,   /* replace the data with the staged copy */
+	ACTION_DISCARD,   /* unless WAL was lost, save the floor as the stock's "excused"; then delete the data */
 	ACTION_DISOWN,    /* treat the data as foreign and replaceable from now on */
 	ACTION_HAND_OVER, /* in fast mode, which sends the standbys all WAL and lets the archiver finish */
 	ACTION_RESTART    /* in immediate mode */
@@ -63,11 +62,10 @@ struct wal_stock
 	struct wal_position replayed;
 	struct wal_position needed; /* the data files may have changes up to here; at least "replayed" (U8) */
 	struct wal_position acknowledged; /* the last position that this server is known to have acknowledged */
-	struct wal_position excused;      /* its floor when its last rewind or discard began */
+	struct wal_position excused;      /* its floor when its last discard began */
 	uint32_t newest_timeline;         /* of its history files */
 	bool is_consistent;
 	bool is_replaceable;
-	bool cannot_rewind; /* pg_rewind has refused this data */
 };
 
 /* The primary's answer to a standby's position. */
@@ -112,10 +110,7 @@ struct steward_facts
 	struct wal_position received;
 	uint64_t received_ms; /* when WAL last arrived; now, while it is being written or replayed */
 	enum job_state clone;
-	bool needs_room;       /* the copy does not fit beside this node's data, but may fit in its place */
-	bool has_just_rewound; /* or tried to, so another attempt should wait */
-	/* U41: the data is not consistent yet after a rewind, and the node has acknowledged nothing since that began. */
-	bool is_rewind_unfinished;
+	bool needs_room; /* the copy does not fit beside this node's data, but may fit in its place */
 
 	/* As the primary */
 	uint32_t senders; /* the places of the members that have a WAL sender */
@@ -178,7 +173,7 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 
 /* Whether the stock is of another database system, or has yet to be replaced by the seed's. */
 bool steward_is_foreign(const struct wal_stock *stock, const struct control *control);
-/* U17: whether the node lacks WAL that it once had, and that no rewind has removed. */
+/* U17: whether the node lacks WAL that it once had, and that it has not discarded. */
 bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts);
 /* Whether the live voters other than this node are a majority. */
 bool steward_is_dispensable(const struct control *control, uint32_t live, uint32_t node_id);

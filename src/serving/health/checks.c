@@ -171,11 +171,7 @@ static void check_member(Checker *checker)
 	if (!checker->health.is_current &&
 		find_node(checker->evidence, checker->evidence->status.node_id) == NULL)
 		return;
-	if (!node->answers && node->wal.state == MEMBER_REWINDING)
-		report(checker, DEGRADED,
-			   psprintf("Node %u does not answer, and is probably being rewound.", node->id),
-			   "Wait for it; see its server log. Start it if it is not running.");
-	else if (!node->answers)
+	if (!node->answers)
 		report(checker, DEGRADED,
 			   psprintf("Node %u does not answer%s%s.", node->id, trouble[0] != '\0' ? ": " : "", trouble),
 			   checker->health.is_current ? "Start it, or repair the network. " REPLACE_NODE

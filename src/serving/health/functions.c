@@ -106,12 +106,14 @@ Datum paxoskv_read_successors(PG_FUNCTION_ARGS)
 
 static void put_member(FunctionCallInfo fcinfo, uint32 node_id)
 {
-	static const char *const states[] = {
-		[MEMBER_DOWN] = "down",           [MEMBER_PRIMARY] = "primary",
-		[MEMBER_STREAMING] = "streaming", [MEMBER_CATCHING_UP] = "catching_up",
-		[MEMBER_WAITING] = "waiting",     [MEMBER_CLONING] = "cloning",
-		[MEMBER_REWINDING] = "rewinding", [MEMBER_FOREIGN_DATA] = "foreign_data",
-		[MEMBER_LOST_WAL] = "lost_wal"};
+	static const char *const states[] = {[MEMBER_DOWN] = "down",
+										 [MEMBER_PRIMARY] = "primary",
+										 [MEMBER_STREAMING] = "streaming",
+										 [MEMBER_CATCHING_UP] = "catching_up",
+										 [MEMBER_WAITING] = "waiting",
+										 [MEMBER_CLONING] = "cloning",
+										 [MEMBER_FOREIGN_DATA] = "foreign_data",
+										 [MEMBER_LOST_WAL] = "lost_wal"};
 	NodeEvidence node = evidence_recall(node_id);
 	MemberState state = node.wal.state;
 	bool keeps_up = state == MEMBER_PRIMARY || (state == MEMBER_STREAMING && node.details.replay_lag_ms == 0);

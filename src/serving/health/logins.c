@@ -42,8 +42,8 @@ static const char *describe_purpose(enum login_purpose purpose)
 	{
 		case LOGIN_TO_STREAM:
 			return " to stream WAL";
-		case LOGIN_TO_REWIND:
-			return " to rewind, clone or relay sessions";
+		case LOGIN_TO_CLONE:
+			return " to clone or relay sessions";
 		case LOGIN_TO_RELAY:
 			return " to relay sessions";
 	}

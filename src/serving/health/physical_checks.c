@@ -21,8 +21,6 @@ static const struct
 		{"is cloning the primary",
 		 "Wait for it; paxoskv.stat_physical on the primary shows the progress. If it shows none, the "
 		 "node may be restoring a backup; see its server log."},
-	[MEMBER_REWINDING] = {"has WAL that the primary lacks, and has to be rewound",
-						  "It does that automatically. If this persists, see its server log."},
 	[MEMBER_FOREIGN_DATA] = {"has data that is not the cluster's",
 							 "To have that data replaced, " REPLACE_DATA},
 	[MEMBER_LOST_WAL] = {"has lost WAL, and cannot vote until it has cloned a primary",
@@ -32,9 +30,8 @@ void check_standby(Checker *checker)
 {
 	const NodeEvidence *node = checker->node;
 	MemberState state = node->wal.state == MEMBER_DOWN ? MEMBER_WAITING : node->wal.state;
-	const char *error = state != MEMBER_CLONING && state != MEMBER_REWINDING && state != MEMBER_FOREIGN_DATA
-							? node->details.replay_error
-							: "";
+	const char *error =
+		state != MEMBER_CLONING && state != MEMBER_FOREIGN_DATA ? node->details.replay_error : "";
 
 	if (node->id == checker->evidence->view.primary_id || state == MEMBER_PRIMARY ||
 		(state == MEMBER_WAITING && is_failing_over(checker->evidence)))

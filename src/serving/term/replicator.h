@@ -25,9 +25,8 @@ typedef enum MemberState
 	MEMBER_PRIMARY,
 	MEMBER_STREAMING,
 	MEMBER_CATCHING_UP,
-	MEMBER_WAITING,   /* it does not stream, for none of the following reasons */
-	MEMBER_CLONING,   /* from here on, its WAL is no part of the primary's */
-	MEMBER_REWINDING, /* or about to; its server is down meanwhile */
+	MEMBER_WAITING, /* it does not stream, for none of the following reasons */
+	MEMBER_CLONING, /* from here on, its WAL is no part of the primary's */
 	MEMBER_FOREIGN_DATA,
 	MEMBER_LOST_WAL
 } MemberState;
@@ -38,7 +37,7 @@ typedef struct WalMember
 	bool votes;              /* it is a WAL voter, and is to remain one */
 	bool has_position;       /* the next two are known */
 	uint64 lag_bytes;        /* by the last reports, which are up to half of paxoskv.primary_timeout apart */
-	uint64 retained_bytes;   /* of WAL, since its last checkpoint */
+	uint64 retained_bytes;   /* of WAL, which the others keep for it */
 	const char *sql_address; /* NULL or empty until it has reported one */
 	const char *login_obstacle; /* U34: why the others could not follow it, or NULL */
 } WalMember;

@@ -27,7 +27,7 @@
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
-/* Base backups and pg_rewind skip names that begin with "pgsql_tmp". */
+/* Base backups skip names that begin with "pgsql_tmp". */
 #define DIRECTORY "pgsql_tmp_paxoskv_trial"
 /* This variable also passes the program's path to the shell, which saves quoting it. */
 #define TRIAL "PAXOSKV_TRIAL"

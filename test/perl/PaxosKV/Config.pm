@@ -42,7 +42,7 @@ SETTINGS
 	physical => <<'SETTINGS',
 # A test has to wait this long after each crash, and must not lose its primary to a busy machine.
 paxoskv.primary_timeout = '6s'
-# Each clone and each rewind copies the WAL.
+# Each clone copies the WAL.
 max_wal_size = '64MB'
 min_wal_size = '32MB'
 log_statement = none

@@ -120,13 +120,15 @@ sub settle
 
 sub change { my ($self, $script) = @_; $self->query($self->primary, $script); return $self->settle; }
 
-# Returns how the node has rejoined since the last call: words such as "rewind" and "clone", in order.
+# Returns how the node has rejoined since the last call: the words "discard" and "clone", in order.  A primary that is killed may have
+# WAL that it has not sent, so unless_diverged => 1 omits the clones for that reason.
 sub rejoins
 {
-	my ($self, $id) = @_;
-	my %words = ('rewound the data directory' => 'rewind', 'replaced the data directory' => 'clone', 'discarded the data directory' => 'discard');
+	my ($self, $id, %options) = @_;
+	my %words = ('replaced the data directory' => 'clone', 'discarded the data directory' => 'discard');
 	my $log = slurp_file($self->node($id)->logfile, $self->{read}{$id} // 0);
 	$self->{read}{$id} += length $log;
+	$log =~ s/has WAL that the primary lacks(?:(?!is cloning the primary).)*?\Kpaxoskv has replaced//gs if $options{unless_diverged};
 	return join ' ', map { $words{$_} } $log =~ /paxoskv has (\w+ the data directory)/g;
 }
 

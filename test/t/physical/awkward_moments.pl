@@ -32,7 +32,7 @@ sub recovers
 	$cluster->start(@ids);
 	insert();
 	$cluster->is_everywhere('SELECT count(*), sum(n) FROM t', "$rows|$rows", "the cluster recovers from $what");
-	unlike(join(' ', map { $cluster->rejoins($_) } $cluster->ids), qr/clone|discard/, '... without a clone');
+	unlike(join(' ', map { $cluster->rejoins($_, unless_diverged => 1) } $cluster->ids), qr/clone|discard/, '... without a needless clone');
 	return;
 }
 
@@ -108,7 +108,7 @@ $cluster->disarm($old);
 insert();
 recovers('a fork at the end of a segment', $old);
 
-# A node rewinds after several promotions, none of which has finished its checkpoint (Patroni #2073).
+# A node rejoins after several promotions, none of which has finished its checkpoint (Patroni #2073).
 $old = $cluster->change('CREATE TABLE dirty_pages AS SELECT generate_series(1, 100000) AS n');
 my $next = $cluster->diverge($lost);
 $cluster->kill($next);
@@ -133,20 +133,20 @@ is($cluster->change('DROP TABLE short_lived'), $successors[1], 'a primary withou
 $cluster->kill($successors[1]);
 recovers('its crash', $successors[1]);
 
-# A database is dropped between the promotion and the rewind (pg_rewind #33), and each side of the fork creates another.
+# A database is dropped between the promotion and the former primary's return, and each side of the fork creates another.
 $old = $cluster->change('CREATE DATABASE dropped');
 $cluster->query($cluster->diverge('CREATE DATABASE lost'), 'DROP DATABASE dropped; CREATE DATABASE added');
 recovers('databases that differ after the fork', $old);
 $cluster->is_everywhere("SELECT datname FROM pg_database WHERE datname !~ 'postgres|shop|template'", 'added', '... and has the right ones', database => 'added');
 
-# The source of a rewind has a tiny statement_timeout (Patroni #1155), and read-only transactions by default.
+# The source of a clone has a tiny statement_timeout (Patroni #1155), and read-only transactions by default.
 $old = $cluster->settle;
 my $admin = superuser($cluster->diverge($lost));
 is(ask($admin, "ALTER DATABASE postgres SET $_"), 'ALTER DATABASE', "the database has $_") for 'statement_timeout = 1', 'default_transaction_read_only = on';
 $cluster->node($old)->launch;
 $cluster->wait_for_log($old, qr/paxoskv has \w+ the data directory/);
 ask($admin, 'ALTER DATABASE postgres RESET ALL');
-recovers('a rewind under those settings');
+recovers('a clone under those settings');
 
 # Standbys restart during a transaction with over 64 subtransactions, and so never allow reads (pgsql-hackers, Blewitt, February 2026).
 $old = $cluster->settle;
@@ -178,7 +178,7 @@ $cluster->wait_for('all senders to be taken', sub { push(@clients, use_up($old, 
 $cluster->resume($_) for @standbys;
 recovers('a primary without a free WAL sender');
 
-# The standbys have no free connection when one of them is promoted (repmgr #711), nor when the former primary has to rewind.
+# The standbys have no free connection when one of them is promoted (repmgr #711), nor when the former primary has to clone.
 $old = $cluster->settle;
 my %sessions = map { $_ => [ use_up($_) ] } $cluster->standbys;
 crash_with_commit($old);

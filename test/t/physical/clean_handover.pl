@@ -45,7 +45,7 @@ my $rows = 0;
 # The function ends the term of the node whose ID it gets, and brings that node back.
 sub ends_cleanly
 {
-	my ($what, $end, $is_rewound) = @_;
+	my ($what, $end, $has_diverged) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	my $old = $cluster->settle;
 	my $offset = -s $cluster->node($old)->logfile;
@@ -55,7 +55,7 @@ sub ends_cleanly
 	$rows++;
 	my $log = slurp_file($cluster->node($old)->logfile, $offset);
 	ok($log =~ /database system was shut down at/ && $log !~ /was interrupted; last|immediate shutdown/, "$what is a clean shutdown");
-	is($cluster->rejoins($old), $is_rewound ? 'rewind' : '', $is_rewound ? '... after which the node rewinds' : '... after which the node just streams');
+	is($cluster->rejoins($old), $has_diverged ? 'clone' : '', $has_diverged ? '... after which the node clones' : '... after which the node just streams');
 	return ok($outside->poll_query_until('shop', 'SELECT count(*) FROM t', $rows), '... and an outside standby follows the next primary');
 }
 
@@ -104,7 +104,7 @@ ends_cleanly(
 		$cluster->node($old)->stop('fast', fail_ok => 1);
 		$cluster->start($old);
 	},
-	'is rewound');
+	'has diverged');
 $outside->stop;
 
 # ---------------------------------------------------------------- the successor lacks WAL that is not in the archive

@@ -22,15 +22,15 @@ $cluster->query($_, 'SELECT pg_reload_conf()') for 2, 3;
 ok($cluster->wait_for('the problem', sub { unreadable(1) eq '2' }), 'health reports nodes with a file that a clone could not read');
 ok($cluster->wait_for_log(2, qr/cannot read "lost\+found"/), '... and their logs name it');
 
+rmdir($_) or die "rmdir: $!" for @directories;
+ok($cluster->wait_for('the repair', sub { unreadable(1) eq '0' }), '... and notices that the files are gone');
+
 $cluster->change('ALTER DATABASE template1 ALLOW_CONNECTIONS false');
 $cluster->diverge('CREATE TABLE lost ()');
 $cluster->start(1);
 my $primary = $cluster->settle;
-is($cluster->rejoins(1), 'rewind', 'neither such a file nor a closed paxoskv.database prevents a rewind');
-
+is($cluster->rejoins(1), 'clone', 'a closed paxoskv.database does not prevent a clone');
 $cluster->change('ALTER DATABASE template1 ALLOW_CONNECTIONS true');
-rmdir($_) or die "rmdir: $!" for @directories;
-ok($cluster->wait_for('the repair', sub { unreadable($primary) eq '0' }), 'health notices that the files are gone');
 
 # A clone that meets the copy of a database's files has to be repeated.
 {

@@ -8,7 +8,7 @@ use PaxosKV::Physical;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my %phases = (ordered => 1, undo => 2, tainted => 3, staged => 4, moving => 5);
+my %phases = (staged => 4, moving => 5);
 my $tablespace;
 
 sub location { my ($cluster, $id) = @_; return $cluster->node($id)->basedir . '/table space=x'; }
@@ -70,13 +70,12 @@ sub kill_in_phase
 	return $cluster->start($id);
 }
 
-for my $case ([ ordered => 'rewind' ], [ undo => 'rewind' ], [ tainted => 'discard clone' ], [ moving => 'rewind' ])
+for my $phase (qw(staged moving))
 {
-	my ($phase, $how) = @$case;
 	my $id = $cluster->settle;
 	$cluster->diverge('UPDATE big SET n = 0');
 	kill_in_phase($id, $phase, sub { $cluster->node($id)->launch });
-	is_whole($id, $how, "a node whose rewind was killed in phase \"$phase\" rejoins");
+	is_whole($id, 'clone', "a former primary whose clone was killed in phase \"$phase\" rejoins");
 }
 
 for my $phase (qw(staged moving))
@@ -86,27 +85,23 @@ for my $phase (qw(staged moving))
 	is_whole($id, 'clone', "a node whose clone was killed in phase \"$phase\" rejoins");
 }
 
-# ---------------------------------------------------------------- the primary fails before a rewound node is consistent (U41)
+# ---------------------------------------------------------------- the primary fails while a clone is being installed
 
-# The primary writes WAL during the rewind, which the node needs but does not get.  The third node has even less.
+# The clone has WAL that the third node lacks.
 {
 	my $id = $cluster->settle;
 	my $primary = $cluster->diverge('UPDATE big SET n = 0');
-	my ($behind) = $cluster->standbys;
 	my $node = $cluster->node($id);
-	my $writer = $cluster->client($primary);
-	$cluster->hold_wal($primary);
-	$writer->send("SELECT count(pg_logical_emit_message(false, 'noise', repeat('x', 9000))::text || pg_sleep(0.002)) FROM generate_series(1, 1000000)");
 	$node->append_conf('postgresql.auto.conf', "paxoskv.suspend_at = 'rejoin_phase_$phases{moving}'");
 	$node->launch;
 	$cluster->wait_for_log($id, qr/suspended at rejoin_phase_$phases{moving}/);
 	$cluster->kill($_) for $id, $primary;
 	$node->adjust_conf('postgresql.auto.conf', 'paxoskv.suspend_at', undef);
 	$node->launch;
-	is($cluster->primary(not => $primary), $behind, 'a node that cannot finish its rewind helps to elect one with less WAL');
+	ok($cluster->primary(not => $primary), 'a node that has just cloned helps to elect a primary');
 	$cluster->start($primary);
-	is_whole($id, 'rewind clone', '... and rejoins');
-	$cluster->rejoins($primary);
+	is_whole($id, 'clone', '... and rejoins');
+	$cluster->rejoins($_) for $cluster->ids;
 }
 
 # ---------------------------------------------------------------- a new tablespace on a shared machine
@@ -142,34 +137,9 @@ for my $phase (qw(staged moving))
 	append_to_file($stray, 'x');
 	chmod 0, $stray;
 	$cluster->start($id);
-	ok($cluster->wait_for_log($id, qr/could not open file "global\/stray"/), 'an unreadable file on the primary is reported');
+	ok($cluster->wait_for_log($id, qr/could not open file "[.\/]*global\/stray"/), 'an unreadable file on the primary is reported');
 	unlink $stray;
-	is_whole($id, 'rewind', '... and does not cost the node its data');
-}
-
-# ---------------------------------------------------------------- the WAL that the others need (U19)
-
-{
-	my $id = $cluster->settle;
-	my $slot = $cluster->node($id)->data_dir . '/pg_replslot';
-	$cluster->query($id, "SELECT pg_create_physical_replication_slot('users_own')");
-	append_to_file("$slot/paxoskv/witness", '');
-	$cluster->diverge('UPDATE big SET n = 0');
-	$cluster->start($id);
-	is_whole($id, 'rewind', 'a node with two slots rejoins');
-	ok(unlink("$slot/paxoskv/witness") && !-e "$slot/users_own", '... and keeps only the one that retains WAL for the others');
-}
-
-# ---------------------------------------------------------------- the primary's WAL does not fit
-
-{
-	my $id = $cluster->settle;
-	my $huge = $cluster->node($cluster->diverge('UPDATE big SET n = 0'))->data_dir . '/pg_wal/sparse';
-	system_or_bail('truncate', '--size=8T', $huge);
-	$cluster->start($id);
-	ok($cluster->wait_for_log($id, qr/cannot rewind the data directory for lack of space/), 'a rewind that would fill the disk is not begun');
-	is_whole($id, 'clone', '... so the node keeps its data until it has a clone');
-	unlink $huge;
+	is_whole($id, 'clone', '... and the node keeps its data until it has a clone');
 }
 
 # ---------------------------------------------------------------- a stop wins
@@ -178,14 +148,14 @@ for my $phase (qw(staged moving))
 	my $id = $cluster->settle;
 	my $node = $cluster->node($id);
 	$cluster->diverge('UPDATE big SET n = 0');
-	$node->append_conf('postgresql.auto.conf', "paxoskv.suspend_at = 'rejoin_phase_$phases{undo}'");
+	$node->append_conf('postgresql.auto.conf', "paxoskv.suspend_at = 'rejoin_phase_$phases{moving}'");
 	$node->launch;
 	$cluster->wait_for_log($id, qr/suspended at rejoin_phase/);
 	$cluster->stop($id);
-	ok($cluster->wait_for('all processes to end', sub { !$cluster->is_up($id) }), 'a server can be stopped during a rewind');
+	ok($cluster->wait_for('all processes to end', sub { !$cluster->is_up($id) }), 'a server can be stopped while it installs a clone');
 	$node->adjust_conf('postgresql.auto.conf', 'paxoskv.suspend_at', undef);
 	$cluster->start($id);
-	is_whole($id, 'rewind', '... and rejoins later');
+	is_whole($id, 'clone', '... and rejoins later');
 }
 
 done_testing();

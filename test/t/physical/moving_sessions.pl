@@ -98,6 +98,6 @@ for (1 .. 3)
 	is($cluster->try($successor, "SELECT paxos_transfer_primary($successor)", database => 'postgres')->{err}, '', 'a node that has just started can take over');
 	$cluster->settle;
 }
-unlike($cluster->rejoins($_), qr/clone/, "node $_ has never needed a clone") for $cluster->ids;
+unlike($cluster->rejoins($_, unless_diverged => 1), qr/clone/, "node $_ has made no needless clone") for $cluster->ids;
 
 done_testing();

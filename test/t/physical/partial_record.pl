@@ -24,6 +24,6 @@ $cluster->disarm(1);
 $cluster->query($cluster->primary, 'INSERT INTO t VALUES (1)');
 $cluster->start(1);
 $cluster->is_everywhere('SELECT count(*) FROM t', 1, 'the node replays the next timeline');
-unlike($cluster->rejoins(1), qr/clone/, '... without a clone');
+unlike($cluster->rejoins(1, unless_diverged => 1), qr/clone/, '... without a needless clone');
 
 done_testing();

@@ -150,7 +150,6 @@ comes_to_report($cluster, 2, 'degraded 1 archiving', 'it fails again');
 
 # ---------------------------------------------------------------- a failover
 
-$cluster->node(1)->append_conf('postgresql.conf', "paxoskv.suspend_at = 'rejoin_phase_2'\n");
 $cluster->settle;
 $cluster->hold_wal(1);
 my $writer = $cluster->client(1);
@@ -171,11 +170,6 @@ my $primary = $cluster->primary;
 my $witness = 5 - $primary;
 comes_to_report($cluster, $witness, 'degraded 1 node Node 1 does not answer.*paxosctl join --force', 'a former primary that is down');
 shows($witness, 1, 'state, archiving_fails', 'down|f');
-$cluster->node(1)->launch;
-$cluster->wait_for_log(1, qr/suspended at rejoin_phase_2/);
-comes_to_report($cluster, $witness, 'degraded 1 node .* being rewound', 'its rewind');
-$cluster->kill(1);
-$cluster->node(1)->append_conf('postgresql.conf', "paxoskv.suspend_at = ''\n");
 $cluster->start(1);
 comes_to_be_healthy($cluster, $witness, 'its failure to archive is no problem of the new term');
 

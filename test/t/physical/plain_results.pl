@@ -201,7 +201,7 @@ compare('after a failover');
 
 $cluster->start(1);
 $cluster->settle;
-unlike($cluster->rejoins(1), qr/clone/, 'the former primary rejoins without a clone');
+unlike($cluster->rejoins(1, unless_diverged => 1), qr/clone/, 'the former primary rejoins without a needless clone');
 
 # A crash may repeat a number that no commit has stored, on a plain server too.  A clean restart does not, and so a switchover must not.
 my $draw = q{BEGIN; SELECT nextval('ids'); ROLLBACK};

@@ -34,7 +34,7 @@ sub demote
 	my $node = $cluster->node($id);
 	my $offset = -s $node->logfile;
 	$node->append_conf('postgresql.conf', "max_wal_size = '32MB'");
-	# A rewind would replace pg_control.
+	# A clone would replace pg_control.
 	$cluster->suspend_worker($id, 'apply worker');
 	$cluster->change('INSERT INTO t VALUES (0)');
 	$cluster->kill($id);

@@ -121,7 +121,7 @@ for my $suite (split ' ', $ENV{PAXOSKV_TEST_SUITES})
 		my $after = dump_database($cluster->node($id), $database, $role);
 		is(scalar `diff -u '$before' '$after' 2>&1 | head -n 50`, '', "$suite: the $role primary has the same dump after a failover");
 	}
-	unlike($cluster->rejoins($primary), qr/clone/, "$suite: the former primary has needed no clone");
+	unlike($cluster->rejoins($primary, unless_diverged => 1), qr/clone/, "$suite: the former primary has made no needless clone");
 }
 
 done_testing();

@@ -1,4 +1,4 @@
-# After a crash, nothing that the cluster has lost affects a node's data, and a rewind or clone deletes only PostgreSQL's own files (U15, U33).
+# After a crash, nothing that the cluster has lost affects a node's data, and a clone deletes only PostgreSQL's own files (U15, U33).
 
 use strict;
 use warnings;
@@ -61,19 +61,11 @@ my @files = (
 	map { data($id) . "/$_" } 'pg_wal/ballast', 'base/notes.txt', 'global/pg_control.old', "$directory/$number.bak");
 append_to_file($_, 'precious') for @files;
 $cluster->rejoins($id);
-$primary = $cluster->diverge('UPDATE big SET n = 0');
-# pg_rewind would fail on this if it looked at the primary's other files.
-my $private = $cluster->query($primary, "SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'disk'") . '/lost+found';
-mkdir $private, 0 or die $!;
+$cluster->diverge('UPDATE big SET n = 0');
 $cluster->start($id);
-for my $way (qw(rewind clone))
-{
-	rmdir $private and $cluster->permit_replacing($id) if $way eq 'clone';
-	$cluster->wait_for_log($id, qr/paxoskv has \w+ the data directory/);
-	$cluster->is_everywhere('TABLE big', 1, 'a node with other files among its data rejoins');
-	is($cluster->rejoins($id), $way, "... by a $way");
-	is(join(' ', grep { !-s } @files), '', '... which keeps them');
-}
+$cluster->is_everywhere('TABLE big', 1, 'a node with other files among its data rejoins');
+is($cluster->rejoins($id), 'clone', '... by a clone');
+is(join(' ', grep { !-s } @files), '', '... which keeps them');
 unlink @files;
 
 # ---------------------------------------------------------------- records that copy a database
@@ -104,20 +96,7 @@ unlink @files;
 	$change->('second', 'pg_default');
 	$cluster->node($primary)->launch;
 	$cluster->wait_for_log($primary, qr/has replaced the data directory/);
-	$are_whole->('second', 'a rewind');
-
-	# TRUNCATE empties the file at once, and no page on disk need show that.
-	$cluster->query($cluster->primary, 'CREATE TABLE staged AS SELECT 1 AS n', database => 'pattern');
-	# PostgreSQL takes the end of this backup for the end of the rewind, which begins at the same checkpoint.
-	$cluster->query($cluster->primary, "SELECT pg_backup_start('nightly', true); SELECT pg_backup_stop(false)");
-	$primary = $cluster->settle;
-	my $next = $cluster->diverge('UPDATE big SET n = 0');
-	$cluster->query($next, 'CREATE DATABASE third TEMPLATE pattern STRATEGY file_copy');
-	$cluster->query($next, 'TRUNCATE staged', database => 'pattern');
-	$cluster->rejoins($primary);
-	$cluster->node($primary)->launch;
-	$cluster->wait_for_log($primary, qr/has replaced the data directory|consistent recovery state.*has rewound.*consistent recovery state/s);
-	$cluster->is_everywhere('TABLE staged', 1, 'a copy keeps a table that was then truncated in its template', database => 'third');
+	$are_whole->('second', 'a clone');
 }
 
 # The copy fails in its second tablespace, so no checkpoint follows the record of the first.  An index is written to disk as it is built.
@@ -134,8 +113,8 @@ unlink @files;
 	$cluster->rejoins($_), $cluster->kill($_) for $cluster->ids;
 	$cluster->start($cluster->ids);
 	$cluster->is_everywhere('TABLE near', 1, '... and all nodes crash after a change of its template', database => 'pattern');
-	# A node that has more WAL than the winner rewinds, and only then may the copy cost it a clone.
-	unlike(join(',', map { $cluster->rejoins($_) } $cluster->ids), qr/(^|,)(discard|clone)/, '... which none takes for a reason to give up its data');
+	# A node that has more WAL than the winner clones.
+	unlike(join(',', map { $cluster->rejoins($_, unless_diverged => 1) } $cluster->ids), qr/discard|clone/, '... which none takes for a reason to give up its data');
 }
 
 # ---------------------------------------------------------------- data checksums

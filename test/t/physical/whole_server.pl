@@ -1,4 +1,4 @@
-# Physical mode replicates everything that a server has, relays the sessions of all databases, and takes a former primary back by a rewind.
+# Physical mode replicates everything that a server has, relays the sessions of all databases, and takes a former primary back by a clone.
 
 use strict;
 use warnings;
@@ -50,7 +50,7 @@ is(ask($relayed, "EXECUTE p; SELECT current_setting('work_mem') || ' on ' || cur
 like(ask($direct, 'SELECT 1'), qr/^ended 57P01/, "the former primary's own connection ends");
 $cluster->settle;
 is(($cluster->node(1)->pid_file)[0], $postmaster, 'that server has restarted under the same process ID');
-is($cluster->rejoins(1), '', '... and needs neither a rewind nor a clone');
+is($cluster->rejoins(1), '', '... and needs no clone');
 is($cluster->query(2, 'SELECT timeline_id FROM pg_control_checkpoint() UNION SELECT 3 ORDER BY 1 DESC LIMIT 1'), 3, 'the term is the timeline');
 
 # ---------------------------------------------------------------- a failover
@@ -65,7 +65,7 @@ $cluster->start(2);
 $cluster->wait_for_log(2, qr/paxoskv has \w+ the data directory/);
 $cluster->query($primary, 'SET ROLE NONE; ALTER DATABASE postgres RESET role');
 $cluster->is_everywhere('SELECT sum(n) FROM t', 2, 'the commit that no other node had is gone everywhere');
-is($cluster->rejoins(2), 'rewind', "... after a rewind, which the database's settings do not affect");
+is($cluster->rejoins(2), 'clone', "... after a clone, which the database's settings do not affect");
 is($cluster->query(2, 'SHOW paxoskv.node_id'), 2, '... which has kept the configuration');
 
 # ---------------------------------------------------------------- refusals

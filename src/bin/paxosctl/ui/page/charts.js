@@ -78,7 +78,7 @@ function noteWrites({ best }) {
 	const before = written?.node === best.node_id ? written : undefined;
 	if (before?.clock === now.clock) return;
 	const elapsed = now.clock - (before?.clock ?? 0);
-	// A rewind takes the positions back.
+	// A failover can take the positions back.
 	const continues = before && elapsed > 0 && now.xid >= before.xid && now.lsn >= before.lsn;
 	const rates = continues
 		? { commits: (now.xid - before.xid) / elapsed, wal: (now.lsn - before.lsn) / elapsed }

@@ -52,7 +52,6 @@ const REJOINS = {
 	catching_up: "Catching up",
 	waiting: "Not streaming",
 	cloning: "Cloning",
-	rewinding: "Rewinding",
 	foreign_data: "Foreign data",
 	lost_wal: "Lost WAL",
 };
@@ -233,7 +232,7 @@ export class Cluster {
 		const restart = rowOf(this.best?.samples.configuration, id)?.pending_restart;
 		const transfer = wal ? this.#cloneOf(wal) : this.#transferTo(id);
 		const member = { id, row, server, status, primary, lag, succession, wal, host, restart, down: false, transfer };
-		// The console cannot log in to a server that is being rewound, or that does not have the cluster's data yet.
+		// The console cannot log in to a server that is installing a clone, or that does not have the cluster's data yet.
 		const rejoin = wal && this.status?.quorum && REJOINS[wal.state];
 		if (rejoin) return { ...member, role: rejoin, tone: "warn", down: !row.connected };
 		if (!status && (server?.node_id || !row.connected || !this.best)) {
