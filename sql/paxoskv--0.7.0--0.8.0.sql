@@ -3,3 +3,6 @@
 -- The result is the same as a fresh install by paxoskv--0.8.0.sql; test/t/upgrade/extension_update.pl compares them.
 
 \echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
+
+COMMENT ON FUNCTION @extschema@.paxos_request_id() IS
+	'returns a new request ID, with which a write is never applied twice';

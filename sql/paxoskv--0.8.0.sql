@@ -376,7 +376,7 @@ COMMENT ON FUNCTION @extschema@.paxos_cas_revision(paxoskv.key_text, bigint, any
 COMMENT ON FUNCTION @extschema@.paxos_txn(jsonb, jsonb, jsonb, text) IS
 	'checks several keys and runs one of two lists of operations, atomically; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_request_id() IS
-	'returns a new request ID, whose outcome paxos_outcome() can settle even after older IDs have been forgotten';
+	'returns a new request ID, with which a write is never applied twice';
 COMMENT ON FUNCTION @extschema@.paxos_outcome(text, boolean) IS
 	'reports the outcome for a request ID or command name: applied, not applied or unknown; give_up prevents it from being applied later';
 

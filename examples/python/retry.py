@@ -12,6 +12,7 @@ RETRYABLE = (None, "08006", "08P01", "40003", "53000", "53100", "55000", "57P01"
 def put(nodes: list[str], key: str, value: str) -> int:
     attempt, request_id = 0, None
     while True:
+        is_first_use = request_id is None
         try:
             with psycopg.connect(nodes[attempt % len(nodes)], autocommit=True) as node:
                 request_id = request_id or node.execute("SELECT paxos_request_id()").fetchone()[0]
@@ -19,7 +20,9 @@ def put(nodes: list[str], key: str, value: str) -> int:
                 return node.execute(query, (key, value, request_id)).fetchone()[0]
         except psycopg.Error as error:
             attempt += 1
-            if error.sqlstate not in RETRYABLE or attempt == 30:
+            if error.sqlstate == "72KV1" and is_first_use and attempt < 30:
+                request_id = None  # A shard can refuse even a new ID, and nothing is in doubt yet.
+            elif error.sqlstate not in RETRYABLE or attempt == 30:
                 # An earlier attempt may have been applied: ask paxos_outcome().
                 raise RuntimeError(f"gave up on request {request_id}") from error
             time.sleep(0.3)

@@ -7,10 +7,15 @@ errors=$(mktemp) || exit
 trap 'rm -f "$errors"' EXIT
 ask() { psql -X -A -t -q -v ON_ERROR_STOP=1 -v VERBOSITY=sqlstate -v key="$key" -v value="$value" -v id="$id" "$1" <<<"$2" 2>"$errors"; }
 for _ in {1..30}; do
+	used=$id
 	{ [ -n "$id" ] || id=$(ask "$1" 'SELECT paxos_request_id();'); } &&
 		revision=$(ask "$1" "SELECT paxos_put(:'key', :'value', request_id => :'id');") && echo "$revision" && exit
 	# psql exits with 2 if the connection failed or was lost.
-	[ $? = 2 ] || grep -Eq '(08006|08P01|40003|53000|53100|55000|57P0[123])$' "$errors" || break
+	if [ $? != 2 ] && ! grep -Eq '(08006|08P01|40003|53000|53100|55000|57P0[123])$' "$errors"; then
+		# A shard can refuse even a new ID, and nothing is in doubt yet.
+		if [ -n "$used" ] || ! grep -q '72KV1$' "$errors"; then break; fi
+		id=''
+	fi
 	set -- "${@:2}" "$1"
 	sleep 0.3
 done

@@ -178,7 +178,7 @@ pageTest("a write whose answer is lost is repeated, and takes effect once", "key
 	await page.press("Save");
 	await page.sees("Saved contested");
 	assert.deepEqual(ids, [ids[0], ids[0]]);
-	assert.match(ids[0], /^\w+\.\w+:\w+$/, "the ID is from paxos_request_id()");
+	assert.match(ids[0], /^\w+\.\w+!\w+$/, "the ID is from paxos_request_id()");
 	assert.equal(await valueOf("contested"), "once");
 });
 

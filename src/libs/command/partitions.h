@@ -21,6 +21,9 @@ static inline bool is_commits_partition(const char *partition, uint32_t length)
 /* The versions of the shared configuration have keys with this prefix in MEMBERS_PARTITION (store/configuration/document.h). */
 #define CONFIGURATION_PREFIX "configuration/"
 
+/* O8: this key of MEMBERS_PARTITION has the revision, in decimal, through which request IDs are old enough to be dropped. */
+#define OLD_REQUESTS_KEY "old_requests"
+
 /* The earlier versions of keys; store/catalog/history_rows.h describes the rows.  Their names contain a user's key, escaped. */
 #define HISTORY_PARTITION "paxoskv:history"
 #define HISTORY_NAME_BYTES_MAX (2 * COMMAND_KEY_BYTES_MAX + 64)

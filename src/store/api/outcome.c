@@ -123,5 +123,5 @@ Datum paxos_request_id(PG_FUNCTION_ARGS)
 	client_require_database();
 	if (PG_NARGS() > 0)
 		sql_require_argument(fcinfo, 0, "expires");
-	PG_RETURN_TEXT_P(cstring_to_text(request_id_make(PG_NARGS() > 0 && PG_GETARG_BOOL(0))));
+	PG_RETURN_TEXT_P(cstring_to_text(request_id_make(PG_NARGS() == 0 || PG_GETARG_BOOL(0))));
 }

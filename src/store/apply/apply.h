@@ -250,12 +250,17 @@ extern void results_refuse_outdated(void);
 
 /* ---- apply/request_history.c; likewise */
 
+/* For each new ID.  A surplus thus shrinks without ever holding up apply. */
+#define IDS_DROPPED_AT_ONCE 2
+
 extern void request_history_prepare(void);
 /* False: nothing is remembered of that id.  Details lie in the context; the id is not filled in. */
 extern bool request_history_find(const char *request_id, uint32 length, struct remembered *remembered,
 								 MemoryContext context);
-/* O2: remembers an id, and drops the oldest ones beyond "kept". */
-extern void request_history_add(ApplyState *state, const struct remembered *remembered, uint32 kept);
+/* O2: remembers an ID. */
+extern void request_history_add(ApplyState *state, const struct remembered *remembered);
+/* Drops the oldest IDs beyond "kept", but none with a revision after "through". */
+extern void request_history_trim(ApplyState *state, int64 kept, uint64 through);
 /* N13: deletes a remembered ID, so that an imported result can take its place. */
 extern void request_history_forget(ApplyState *state, const char *request_id, uint32 length);
 /* O4. */

@@ -5,6 +5,7 @@
 
 #include "lib/stringinfo.h"
 #include "mb/pg_wchar.h"
+#include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
@@ -556,6 +557,33 @@ static void take_remembered(const struct remembered *remembered, ApplyResult *re
 	result->details_lost = remembered->details_lost;
 }
 
+/*
+ * O2, O8: follows each new ID.  The row is read through the batch, so the result does not depend on where batches end.  Without that row,
+ * only the count matters, as in every version before 0.8.0.
+ */
+static void drop_old_ids(Fold *fold, uint64 slot)
+{
+	ApplyState *state = fold->state;
+	int64 kept = shards_ids_kept(state, slot);
+	struct operation get = policy_operation(OPERATION_GET, OLD_REQUESTS_KEY, NULL);
+	uint64 through = PG_UINT64_MAX;
+	const ApplyRow *row;
+
+	if (state->request_count <= kept)
+		return;
+	if ((row = fold_load_row(fold, &get))->exists)
+	{
+		Value value = fold_fetch_value(fold, row);
+		char digits[MAXINT8LEN + 1];
+
+		snprintf(digits, sizeof(digits), "%.*s", (int) value.length, value.bytes);
+		fold_release_value(value);
+		through = strtou64(digits, NULL, 10);
+		kept = Max(kept, state->request_count - IDS_DROPPED_AT_ONCE);
+	}
+	request_history_trim(state, kept, through);
+}
+
 static void remember_result(Fold *fold, const struct command_reader *reader, struct state_hash digest,
 							const ApplyResult *result)
 {
@@ -575,9 +603,10 @@ static void remember_result(Fold *fold, const struct command_reader *reader, str
 	};
 
 	if (shards_are_in_use())
-		shards_remember(fold->state, result->slot, *reader, remembered);
+		shards_remember(fold->state, *reader, remembered);
 	else
-		request_history_add(fold->state, &remembered, fold->state->config.request_ids_kept);
+		request_history_add(fold->state, &remembered);
+	drop_old_ids(fold, result->slot);
 }
 
 /* W14, K11: if it fails, it is made anew under the same id.  With an else branch its failure is an answer, and has effects. */
@@ -650,7 +679,8 @@ static void fold_fence(Fold *fold, const ApplyEntry *entry)
 									 .request_id_length = fence.request_id_length,
 									 .kind = fence_kind(state->newest_dropped),
 									 .slot = fold_revision(fold, entry)};
-	request_history_add(state, &remembered, shards_ids_kept(state, entry->slot));
+	request_history_add(state, &remembered);
+	drop_old_ids(fold, entry->slot);
 }
 
 /* An entry that is the next of its session (X5). */

@@ -146,16 +146,23 @@ bool request_history_find(const char *request_id, uint32 length, struct remember
 	return found;
 }
 
-static void drop_oldest_request(ApplyState *state)
+void request_history_trim(ApplyState *state, int64 kept, uint64 through)
 {
-	Datum values[1] = {Int64GetDatum((int64) state->newest_dropped)};
+	SPI_connect();
+	while (state->request_count > kept && state->newest_dropped < through)
+	{
+		Datum values[1] = {Int64GetDatum((int64) state->newest_dropped)};
 
-	if (store_plan_run(&plans[FIND_OLDEST_REQUEST], values, NULL, SPI_OK_SELECT) != 1)
-		elog(ERROR, "paxoskv.requests has fewer rows than paxoskv.state records");
-	state->newest_dropped = (uint64) DatumGetInt64(present(0, 2));
-	subtract_hash(state, store_hash_of(present(0, 3)));
-	state->request_count--;
-	store_delete_found("requests");
+		if (store_plan_run(&plans[FIND_OLDEST_REQUEST], values, NULL, SPI_OK_SELECT) != 1)
+			elog(ERROR, "paxoskv.requests has fewer rows than paxoskv.state records");
+		if ((uint64) DatumGetInt64(present(0, 2)) > through)
+			break;
+		state->newest_dropped = (uint64) DatumGetInt64(present(0, 2));
+		subtract_hash(state, store_hash_of(present(0, 3)));
+		state->request_count--;
+		store_delete_found("requests");
+	}
+	SPI_finish();
 }
 
 void request_history_forget(ApplyState *state, const char *request_id, uint32 length)
@@ -173,7 +180,7 @@ void request_history_forget(ApplyState *state, const char *request_id, uint32 le
 	SPI_finish();
 }
 
-void request_history_add(ApplyState *state, const struct remembered *remembered, uint32 kept)
+void request_history_add(ApplyState *state, const struct remembered *remembered)
 {
 	struct state_hash hash = remembered_hash(remembered);
 	char nulls[] = "         ";
@@ -194,8 +201,6 @@ void request_history_add(ApplyState *state, const struct remembered *remembered,
 	store_plan_run(&plans[INSERT_REQUEST], values, nulls, SPI_OK_INSERT);
 	add_hash(state, hash);
 	state->request_count++;
-	while (state->request_count > kept)
-		drop_oldest_request(state);
 	SPI_finish();
 }
 

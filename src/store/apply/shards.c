@@ -427,37 +427,34 @@ static void raise_revision(Fold *fold, const ApplyEntry *entry, const struct ent
 		fold->state->newest_dropped = Max(fold->state->newest_dropped, 1);
 }
 
-static void store_request(ApplyState *state, const struct remembered *remembered, uint32 kept)
+static void store_request(ApplyState *state, const struct remembered *remembered)
 {
 	uint8 *bytes = palloc(remembered_size(remembered));
 
 	remembered_encode(bytes, remembered);
-	request_history_add(state,
-						&(struct remembered){.request_id = remembered->request_id,
-											 .request_id_length = remembered->request_id_length,
-											 .kind = REMEMBERED_ENCODED,
-											 .slot = remembered->slot,
-											 .digest = remembered->digest,
-											 .succeeded = remembered->succeeded,
-											 .details = (const char *) bytes,
-											 .details_length = (uint32) remembered_size(remembered)},
-						kept);
+	request_history_add(state, &(struct remembered){.request_id = remembered->request_id,
+													.request_id_length = remembered->request_id_length,
+													.kind = REMEMBERED_ENCODED,
+													.slot = remembered->slot,
+													.digest = remembered->digest,
+													.succeeded = remembered->succeeded,
+													.details = (const char *) bytes,
+													.details_length = (uint32) remembered_size(remembered)});
 }
 
 /* After an import, this shard's own IDs are the oldest, however recent they are.  So the limit is higher for a while. */
-uint32 shards_ids_kept(const ApplyState *state, uint64 slot)
+int64 shards_ids_kept(const ApplyState *state, uint64 slot)
 {
 	int64 limit = state->config.request_ids_kept;
 
 	if (!cache.is_in_use)
-		return (uint32) limit;
+		return limit;
 	if (cache.imported_at != 0 && slot < cache.imported_at + (uint64) limit)
 		limit *= IMPORT_HEADROOM;
-	return (uint32) Min(Max(limit, state->request_count - 1), PG_UINT32_MAX);
+	return Max(limit, state->request_count - IDS_DROPPED_AT_ONCE);
 }
 
-void shards_remember(ApplyState *state, uint64 slot, struct command_reader command,
-					 struct remembered remembered)
+void shards_remember(ApplyState *state, struct command_reader command, struct remembered remembered)
 {
 	struct operation smallest = smallest_key(command);
 
@@ -468,7 +465,7 @@ void shards_remember(ApplyState *state, uint64 slot, struct command_reader comma
 	remembered.partition_length = smallest.partition_length;
 	remembered.key = smallest.key;
 	remembered.key_length = smallest.key_length;
-	store_request(state, &remembered, shards_ids_kept(state, slot));
+	store_request(state, &remembered);
 }
 
 /* The table orders IDs by a unique revision, so each imported one uses up a revision. */
@@ -488,7 +485,7 @@ static void import_request(Fold *fold, const ApplyEntry *entry, const struct ent
 	}
 	set_offset(fold, entry, header, fold->state->revision_offset + 1);
 	imported.slot = entry->slot + fold->state->revision_offset;
-	store_request(fold->state, &imported, PG_UINT32_MAX);
+	store_request(fold->state, &imported);
 }
 
 /* K13: a history has one floor in each shard.  If this one already has some of its keys, the higher floor holds for all of them. */

@@ -29,9 +29,8 @@ extern int64 shards_execute(Fold *fold, const ApplyEntry *entry, const struct en
 							const struct operation *operation);
 
 /* N13: remembers the result of a command with its revision and its smallest key. */
-extern void shards_remember(ApplyState *state, uint64 slot, struct command_reader command,
-							struct remembered remembered);
+extern void shards_remember(ApplyState *state, struct command_reader command, struct remembered remembered);
 /* N13: how many request IDs may remain when another one has been added. */
-extern uint32 shards_ids_kept(const ApplyState *state, uint64 slot);
+extern int64 shards_ids_kept(const ApplyState *state, uint64 slot);
 
 #endif /* PAXOSKV_APPLY_SHARDS_H */

@@ -176,10 +176,13 @@ static void replace_cluster_keys(StringInfo operations, const List *own_keys)
 	{
 		const Key *key = lfirst(cell);
 
-		/* The policy, version and transaction IDs belong to the data, and so do a shard's ranges, although it is detached now (N14). */
+		/*
+		 * The policy, the version, the transaction IDs and the age of request IDs belong to the data.  So do a shard's ranges, although it
+		 * is detached now (N14).
+		 */
 		if (strncmp(key->name, POLICY_PREFIX, strlen(POLICY_PREFIX)) == 0 ||
 			strncmp(key->name, VERSION_PREFIX, strlen(VERSION_PREFIX)) == 0 ||
-			strcmp(key->name, PRIMARY_KEY_XIDS) == 0 ||
+			strcmp(key->name, PRIMARY_KEY_XIDS) == 0 || strcmp(key->name, OLD_REQUESTS_KEY) == 0 ||
 			strncmp(key->name, SHARD_PREFIX, strlen(SHARD_PREFIX)) == 0)
 			continue;
 		add_delete(operations, MEMBERS_PARTITION, key->name);

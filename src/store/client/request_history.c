@@ -17,6 +17,7 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
+#include "paxos/formation.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/request.h"
 #include "store/client/request_history.h"
@@ -316,6 +317,25 @@ static uint64 read_newest_dropped(uint64 otherwise)
 
 	end_lookup(&lookup);
 	return revision;
+}
+
+uint64 client_request_count(uint32 *kept)
+{
+	Lookup lookup = look_up("state", NULL, 0);
+	struct paxos_config config;
+	uint64 count = 0;
+
+	if (HeapTupleIsValid(lookup.tuple))
+	{
+		const bytea *bytes = DatumGetByteaPP(present(&lookup, STATE_CONFIG));
+
+		if (!config_decode(&config, (const uint8 *) VARDATA_ANY(bytes), VARSIZE_ANY_EXHDR(bytes)))
+			elog(ERROR, "could not decode the configuration in paxoskv.state");
+		*kept = config.request_ids_kept;
+		count = (uint64) DatumGetInt64(present(&lookup, STATE_REQUEST_COUNT));
+	}
+	end_lookup(&lookup);
+	return count;
 }
 
 uint64 client_newest_dropped_request(void)

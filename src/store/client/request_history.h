@@ -40,6 +40,8 @@ extern uint64 client_revision_of_key(const char *partition, uint32 partition_len
 
 /* Whether that command may be one whose client has had no answer, and that will not be settled soon without a fence. */
 extern bool client_may_be_abandoned(uint64 session, uint64 number);
+/* Returns how many request IDs are remembered in the active snapshot.  Unless that is 0, it sets the configured number (O2). */
+extern uint64 client_request_count(uint32 *kept);
 /* Returns the revision of the newest request ID that this node has forgotten, or 0. */
 extern uint64 client_newest_dropped_request(void);
 

@@ -26,6 +26,7 @@
 #include "store/leases/commands.h"
 #include "store/leases/expiry.h"
 #include "store/leases/history_trim.h"
+#include "store/leases/old_requests.h"
 #include "store/leases/holds.h"
 #include "store/leases/keeper_cache.h"
 #include "store/leases/lease.h"
@@ -391,6 +392,7 @@ static void do_turn(void *state)
 		tick(worker);
 		raise_cluster_version_after_upgrade();
 		reach_line_start(applied);
+		old_requests_declare(applied);
 		worker->has_more |= expiry_delete_keys(budget);
 		worker->has_more |= history_trim(budget);
 	}

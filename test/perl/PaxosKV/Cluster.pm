@@ -360,9 +360,13 @@ sub age_if_asked
 	$self->query($_, "ALTER SYSTEM SET paxoskv.log_retention = '16MB'"), $self->node($_)->reload for $self->ids;
 	my $puts = "SELECT count(paxos_put('k', repeat('x', 1000), 'aging', gen_random_uuid()::text)) FROM generate_series(1, 500)";
 	$self->at_once(($puts) x 54) for 1 .. 4;
-	$self->query(1, "SELECT paxos_clear('aging')");
-	$self->wait_for('the cluster to forget its beginning',
-		sub { $self->query(1, 'SELECT newest_dropped > 0 AND first_slot > 1 FROM paxoskv.state, paxos_status()') eq 't' });
+	sleep 300;    # O8: until then, no ID is dropped
+	$self->wait_for(
+		'the cluster to forget its beginning',
+		sub {
+			$self->query(1, "SELECT paxos_clear('aging', request_id => gen_random_uuid()::text)");
+			return $self->query(1, 'SELECT newest_dropped > 0 AND first_slot > 1 FROM paxoskv.state, paxos_status()') eq 't';
+		});
 	return;
 }
 
@@ -639,18 +643,25 @@ sub restart_with
 	return $self->start(@ids);
 }
 
-# No setting lowers the number of request IDs that a cluster remembers, so this edits the stored configuration of a cluster of one
-# while paxoskv is not loaded.
+# No setting lowers the number of request IDs that a cluster remembers, so this edits the stored configuration of each node
+# while paxoskv is not loaded.  Each ID is then kept for 3 ms times that number, or for no time at all if it is below 1,000.
 sub keep_request_ids
 {
 	my ($self, $count) = @_;
-	my $node = $self->node(1);
 	$self->query(1, q{SELECT paxos_delete('k')});    # forms the cluster
-	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''");
-	$node->restart;
-	$self->query(1, sprintf q{UPDATE paxoskv.state SET config = overlay(config PLACING '\x%02x000000' FROM 26)}, $count);
-	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'");
-	$node->restart;
+	$self->wait_until_equal;
+	$self->query($_, 'CHECKPOINT') for $self->ids;
+	$self->node($_)->stop('immediate') for $self->ids;    # a leader's handover would bring back the original configuration
+	for my $id ($self->ids)
+	{
+		my $node = $self->node($id);
+		$node->append_conf('postgresql.conf', "shared_preload_libraries = ''");
+		$node->start;
+		$self->query($id, sprintf q{UPDATE paxoskv.state SET config = overlay(config PLACING '\x%s' FROM 26)}, unpack 'H*', pack 'V', $count);
+		$node->stop;
+		$node->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'");
+	}
+	$self->start($self->ids);
 	return $self->wait_until_formed;
 }
 

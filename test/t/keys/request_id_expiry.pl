@@ -28,26 +28,29 @@ sub change_unprotected
 
 sub put { return $cluster->query(1, "SELECT paxos_put('key $_[0]', 'value', request_id => 'id $_[0]')"); }
 
-sub put_with { return $cluster->try(1, "SELECT paxos_increment('count', request_id => '$_[0]')"); }
+sub put_with { my ($id, $key) = (@_, 'count'); return $cluster->try(1, "SELECT paxos_increment('$key', request_id => '$id')"); }
 
 my ($expiring, $lasting) = map { $cluster->query(1, "SELECT paxos_request_id(expires => $_)") } 'true', 'false';
+my $default = $cluster->query(1, 'SELECT paxos_request_id()');
+put_with($default, 'first');
 my %slots = map { $_ => put($_) } 1 .. 5;
-my $fillers = $kept - 5;
+my $fillers = $kept - 6;
 change_unprotected(
 	"INSERT INTO paxoskv.requests SELECT (jsonb_populate_record(r, jsonb_build_object('request_id', 'filler ' || i,"
 	  . " 'slot', 1000000000 + i, 'hash', '\\x' || repeat('00', 16)))).*"
 	  . " FROM paxoskv.requests AS r, generate_series(1, $fillers) AS i WHERE request_id = 'id 1'",
 	"UPDATE paxoskv.state SET request_count = $kept");
 
-$slots{$_} = put($_) for 6 .. 8;
+$slots{$_} = put($_) for 6 .. 9;
 is($cluster->query(1, "SELECT string_agg(request_id, ',' ORDER BY slot) FROM paxoskv.requests WHERE request_id LIKE 'id %'"),
-	'id 4,id 5,id 6,id 7,id 8', 'for each new id the oldest one is forgotten');
+	'id 4,id 5,id 6,id 7,id 8,id 9', 'for each new id the oldest one is forgotten');
 is($cluster->query(1, 'SELECT request_count, newest_dropped FROM paxoskv.state'), "$kept|$slots{3}", '... and counted');
 is(put(4), $slots{4}, 'one that is remembered has its first result');
 is($cluster->query(1, "SELECT outcome FROM paxos_outcome('id 3')"), 'unknown', 'of one that is forgotten nothing is known');
 is(put_with($expiring)->{state}, '72KV1', 'an ID that expires is refused if it is older than a forgotten one');
 is((PaxosKV::Ctl->new($cluster)->run(qw(put k v --request-id), $expiring))[0], 3, '... for which paxosctl reports an unknown outcome');
-is(put_with($lasting)->{out}, 1, 'an ordinary ID is not refused');
+is(put_with($default, 'first')->{state}, '72KV1', 'an ID expires by default, so a late retry is not applied again');
+is(put_with($lasting)->{out}, 1, 'an ID that does not expire is not refused');
 $expiring = $cluster->query(1, 'SELECT paxos_request_id(expires => true)');
 is(put_with($expiring)->{out} . put_with($expiring)->{out}, 22, '... nor is a new one, which takes effect once');
 

@@ -12,7 +12,7 @@ my $store = PaxosKV::Shards->new(shards => 2, join => 0);
 my $kept = 20;
 
 sub on { my ($shard, $sql) = @_; return $store->query($shard, $sql); }
-sub new_id { return on($_[0], 'SELECT paxos_request_id()'); }
+sub new_id { return on($_[0], 'SELECT paxos_request_id(expires => false)'); }
 sub give_up { return on($_[0], "SELECT outcome FROM paxos_outcome('$_[1]', give_up => true)"); }
 
 sub expire_ids
@@ -110,7 +110,7 @@ subtest 'a watch' => sub {
 
 subtest 'a shard that is down' => sub {
 	$store->shard('b')->stop(1);
-	like($store->shard('a')->client(1)->ask('SELECT paxos_request_id()')->{rows}[0], qr/\.0:/, 'does not keep others from making IDs');
+	like($store->shard('a')->client(1)->ask('SELECT paxos_request_id()')->{rows}[0], qr/\.0!/, 'does not keep others from making IDs');
 };
 
 done_testing();
