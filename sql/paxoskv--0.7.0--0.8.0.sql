@@ -6,3 +6,9 @@
 
 COMMENT ON FUNCTION @extschema@.paxos_request_id() IS
 	'returns a new request ID, with which a write is never applied twice';
+COMMENT ON VIEW paxoskv.data IS
+	'keys of the default partition, as current as paxoskv.read_consistency requires';
+COMMENT ON FUNCTION @extschema@.paxos_sync(text) IS
+	'waits until local reads on this node see all earlier writes, and returns the slot reached';
+COMMENT ON FUNCTION @extschema@.paxos_wait(bigint) IS
+	'waits until local reads on this node see the given revision, and returns the slot reached';

@@ -434,9 +434,9 @@ COMMENT ON FUNCTION @extschema@.paxos_range(text, text, bigint, text, text) IS
 COMMENT ON FUNCTION @extschema@.paxos_prefix(text, bigint, text, text) IS
 	'returns the rows whose keys begin with prefix, in bytewise order; ignores the transaction''s snapshot';
 COMMENT ON FUNCTION @extschema@.paxos_sync(text) IS
-	'waits until plain queries on this node see all earlier writes, and returns the slot reached';
+	'waits until local reads on this node see all earlier writes, and returns the slot reached';
 COMMENT ON FUNCTION @extschema@.paxos_wait(bigint) IS
-	'waits until plain queries on this node see the given revision, and returns the slot reached';
+	'waits until local reads on this node see the given revision, and returns the slot reached';
 
 -- ---------------------------------------------------------------- status
 
@@ -672,7 +672,7 @@ FROM paxoskv.kv
 WHERE kv.partition OPERATOR(pg_catalog.=) 'default'::pg_catalog.text AND paxoskv.may_read(kv.partition, kv.key);
 
 COMMENT ON VIEW paxoskv.data IS
-	'keys of the default partition as applied on this node; call paxos_sync() first to see the latest writes';
+	'keys of the default partition, as current as paxoskv.read_consistency requires';
 COMMENT ON COLUMN paxoskv.data.key IS 'key; compared bytewise regardless of collation';
 COMMENT ON COLUMN paxoskv.data.value IS 'current value of the key';
 COMMENT ON COLUMN paxoskv.data.revision IS 'slot of the command that last changed the key';

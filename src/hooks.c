@@ -17,9 +17,11 @@
 #include "optimizer/planner.h"
 #include "storage/ipc.h"
 #include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/guc.h"
 #include "utils/selfuncs.h"
+#include "utils/snapmgr.h"
 
 #include "serving/health/shards.h"
 #include "store/api/admin_functions.h"
@@ -138,6 +140,7 @@ static PlannedStmt *on_planner(Query *query, const char *text, int options, Para
 
 static void on_rel_pathlist(PlannerInfo *root, RelOptInfo *relation, Index index, RangeTblEntry *entry)
 {
+	plain_reads_note_scan(relation, entry);
 	barrier_views_add_index_paths(root, relation, entry);
 	if (next_rel_pathlist != NULL)
 		next_rel_pathlist(root, relation, index, entry);
@@ -210,10 +213,14 @@ static void on_executor_start(QueryDesc *query, int flags)
 			protect_check_plan(query->plannedstmt);
 		read_set_note_plan(query->plannedstmt);
 	}
+	if ((flags = plain_reads_start(query, flags)) & EXEC_FLAG_OWN_SNAPSHOT)
+		PushActiveSnapshot(query->snapshot);
 	if (query->plannedstmt->parallelModeNeeded && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		start_parallel_plan(query, flags);
 	else
 		start_executor(&(ExecutorCall){engine_hooks, query, .flags = flags});
+	if (flags & EXEC_FLAG_OWN_SNAPSHOT)
+		PopActiveSnapshot();
 }
 
 static void run_executor(void *argument)
@@ -265,8 +272,8 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 {
 	uint64 applied = client_commands_applied();
 	MemoryContext context = CurrentMemoryContext;
-	QueryRun *outer_run = query_run;
-	QueryRun run = {.query = query, .max_rows = count, .memory = query->estate->es_query_cxt};
+	QueryRun run = {
+		.query = query, .max_rows = count, .memory = query->estate->es_query_cxt, .outer = query_run};
 	ExecutorCall call = {engine_hooks, query, .direction = direction,
 						 .count = count COMPAT_EXECUTE_ONCE_ARGUMENT(execute_once)};
 
@@ -276,18 +283,22 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	query_run = &run;
 	PG_TRY();
 	{
+		if (plain_reads_has_own_snapshot(query))
+			PushActiveSnapshot(query->snapshot);
 		run_executor(&call);
+		if (plain_reads_has_own_snapshot(query))
+			PopActiveSnapshot();
 	}
 	PG_CATCH();
 	{
-		query_run = outer_run;
+		query_run = run.outer;
 		statement_nesting--;
 		storage_note_caught_error(context);
 		correct_cancel(applied, context);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	query_run = outer_run;
+	query_run = run.outer;
 	statement_nesting--;
 	session_note_query(query);
 	if (statement_nesting == 0 && query->operation == CMD_SELECT)
@@ -305,7 +316,11 @@ static void on_executor_finish(QueryDesc *query)
 	statement_nesting++;
 	PG_TRY();
 	{
+		if (plain_reads_has_own_snapshot(query))
+			PushActiveSnapshot(query->snapshot);
 		next_executor_finish(query);
+		if (plain_reads_has_own_snapshot(query))
+			PopActiveSnapshot();
 	}
 	PG_CATCH();
 	{
@@ -355,6 +370,9 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		engine->object_access(access, catalog, object, column, argument);
 	if (access == OAT_FUNCTION_EXECUTE)
 	{
+		/* A call by the fast-path interface, as for a large object, runs no statement. */
+		if (debug_query_string == NULL)
+			plain_reads_note_snapshot();
 		admin_functions_check_caller(object);
 		local_effects_note_function(object);
 		session_note_function(object);
@@ -452,6 +470,7 @@ static void dispatch(UtilityCall *call)
 	if (call->utility.context == PROCESS_UTILITY_TOPLEVEL && take_over(call))
 		return;
 	protect_check_local_utility(call->utility.statement);
+	plain_reads_before_utility(call->utility.statement->utilityStmt);
 	call_engines(call);
 }
 
@@ -509,6 +528,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	call.utility.statement = grant_name_all_overloads(copy_definitions_by_query(statement));
 	local_effects_note_statement(false);
 	run_utility(&call);
+	plain_reads_note_snapshot();
 	/* An engine that is first used during such a transaction must know which statement took its snapshot. */
 	if (IsolationUsesXactSnapshot())
 		engines_wake();
@@ -570,6 +590,7 @@ static void finish(XactEvent event)
 	local_effects_xact_event(event);
 	deleted_xact_event(event);
 	extension_xact_event(event);
+	plain_reads_end_transaction();
 	if (!commit_is_running())
 		lock_release_pending();
 }

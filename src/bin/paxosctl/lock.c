@@ -18,12 +18,13 @@
 /* The lock can pass on 10 s after its node has last heard from the others, so a check must time out before that. */
 #define ANSWER_MS 5000
 
-/* Returns the token, and whether the role may use check_by_view. */
+/* Returns the token, and whether the role may use check_by_view.  That check must not wait for a majority. */
 static const char acquire[] =
 	"SELECT @paxos_lock($1), EXISTS (SELECT FROM pg_catalog.pg_class"
 	" WHERE relnamespace OPERATOR(pg_catalog.=) 'paxoskv'::pg_catalog.regnamespace"
 	" AND relname OPERATOR(pg_catalog.=) 'leases' AND pg_catalog.has_schema_privilege(relnamespace, 'USAGE')"
-	" AND pg_catalog.has_table_privilege(oid, 'SELECT'))";
+	" AND pg_catalog.has_table_privilege(oid, 'SELECT')),"
+	" pg_catalog.set_config('paxoskv.read_consistency', 'local', false)";
 
 /*
  * Each of these returns true if the lock $1 was still held under the token $2.  The view costs only a local read.  A role

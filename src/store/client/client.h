@@ -120,6 +120,8 @@ typedef struct QueryRun
 	uint64 commands;      /* client_commands_applied() at that time */
 	QueryDesc *query;
 	uint64 max_rows; /* after which the executor returns, or 0 */
+	bool has_waited; /* R8: for the plain queries of the STABLE functions that it calls */
+	struct QueryRun *outer;
 } QueryRun;
 
 /* The innermost one, or NULL.  It is set by hooks.c. */

@@ -19,11 +19,6 @@
 #include "store/catalog/store_tables.h"
 #include "store/planner/planner.h"
 
-static bool is_kv(const RangeTblEntry *entry)
-{
-	return entry->rtekind == RTE_RELATION && entry->relid == store_find_relation("kv");
-}
-
 /* ---------------------------------------------------------------- views */
 
 /* The entry of paxoskv.kv if the query is SELECT columns FROM paxoskv.kv WHERE ..., and nothing more; else NULL. */
@@ -42,7 +37,7 @@ static RangeTblEntry *filtered_table(const Query *view)
 		if (!IsA(lfirst_node(TargetEntry, cell)->expr, Var))
 			return NULL;
 	table = list_nth(view->rtable, linitial_node(RangeTblRef, view->jointree->fromlist)->rtindex - 1);
-	return is_kv(table) ? table : NULL;
+	return entry_is_kv(table) ? table : NULL;
 }
 
 static void convert_barrier(RangeTblEntry *entry)
@@ -100,7 +95,8 @@ void barrier_views_rewrite(Query *query)
  */
 void barrier_views_add_index_paths(PlannerInfo *root, RelOptInfo *relation, RangeTblEntry *entry)
 {
-	if (entry->securityQuals != NIL && entry->tablesample == NULL && is_kv(entry) && !IS_DUMMY_REL(relation))
+	if (entry->securityQuals != NIL && entry->tablesample == NULL && entry_is_kv(entry) &&
+		!IS_DUMMY_REL(relation))
 	{
 		Index level = relation->baserestrict_min_security;
 

@@ -41,7 +41,7 @@ my $refusals_are_expected;
 # new(nodes => 3, conf => 'settings of all', node_conf => { 2 => 'settings of one' }, node_init => { 2 => [ options of
 # initdb in place of --no-locale ] }, install_path => where the programs of another server are, secret => 1, start => 1,
 # grows => 1 where one node is to get others: see new_server(), faults => [ ids of nodes whose disk calls can be made to
-# fail: see fault() ], links => 1 where links between nodes can be cut: see cut())
+# fail: see fault() ], links => 1 where links between nodes can be cut: see cut(), default_reads => 1: see only_queries_keys())
 sub new
 {
 	my ($class, %options) = @_;
@@ -216,6 +216,8 @@ sub try
 	my ($self, $id, $script, %options) = @_;
 	my @target = ($self->node($id), $options{database} // $self->database, $options{timeout} // $timeout);
 	my @statements = PaxosKV::Session::split_script($script);
+	my $is_local = !$self->{default_reads} && only_queries_keys($script);
+	local $ENV{PGOPTIONS} = '-c paxoskv.read_consistency=local ' . ($ENV{PGOPTIONS} // '') if $is_local;
 	my $begun = time;
 	my $result =
 		!@statements ? run_by_psql(@target, $script)
@@ -223,6 +225,13 @@ sub try
 	  : run_in_session(@target, @statements);
 	my $state = $result->{ok} ? '00000' : $result->{timed_out} ? 'timeout' : $result->{err} =~ /(?:ERROR|FATAL):  (\w{5}):/ ? $1 : 'lost';
 	return { %$result{qw(ok out err)}, state => $state, seconds => time - $begun };
+}
+
+# Such a script is meant to show one node's own copy, so it gets "local" consistency, unless the cluster has option default_reads.
+sub only_queries_keys
+{
+	my ($script) = @_;
+	return $script =~ /\bpaxoskv\.(?:kv|data|owned_keys|leases|locks|usage|histories)\b/ && $script !~ /\bpaxos_(?!status)\w+\(/;
 }
 
 sub run_in_session
@@ -419,7 +428,7 @@ sub hold_table
 {
 	my ($self, $id, $table) = @_;
 	my ($reader, $vacuum) = map { $self->client($id) } 1, 2;
-	$reader->ask($_) for 'BEGIN', "SELECT count(*) FROM $table";
+	$reader->ask($_) for 'BEGIN', 'SET LOCAL paxoskv.read_consistency = local', "SELECT count(*) FROM $table";
 	my $pid = $vacuum->ask('SELECT pg_backend_pid()')->{value};
 	$vacuum->send("VACUUM FULL $table");
 	$self->wait_for('VACUUM FULL to queue for its lock', sub {

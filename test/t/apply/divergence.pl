@@ -221,7 +221,7 @@ pass('without a majority all stop');
 # The server's own launcher and the three workers leave no place for another one.
 my $alone = PaxosKV::Cluster->new(nodes => 1, conf => "max_worker_processes = 4\n");
 my $file = PostgreSQL::Test::Utils::tempdir() . '/kv.copy';
-$cluster->node(1)->safe_psql('postgres', "COPY paxoskv.kv TO '$file'");
+$cluster->node(1)->safe_psql('postgres', "SET paxoskv.read_consistency = local; COPY paxoskv.kv TO '$file'");
 $alone->node(1)->safe_psql('postgres', "COPY paxoskv.kv FROM '$file'");
 $alone->put(1, 'first', 'command');
 my $full = $alone->try(1, q{SET paxoskv.commit_timeout = '5s'; SELECT * FROM paxos_verify()});

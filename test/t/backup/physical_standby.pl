@@ -45,8 +45,9 @@ sub on_standby
 
 # Apply commits asynchronously: its WAL goes out when the WAL writer comes by.
 ok($cluster->wait_for('the row on the standby', sub {
-		on_standby("SELECT value FROM paxoskv.data WHERE key = 'streamed'")->{out} eq 'to the standby';
+		on_standby("SET paxoskv.read_consistency = local; SELECT value FROM paxoskv.data WHERE key = 'streamed'")->{out} eq 'to the standby';
 	}), 'a hot standby gets the rows of its primary');
+is(on_standby('TABLE paxoskv.data')->{state}, '55000', '... but answers only local queries');
 is(on_standby("SELECT paxos_get('by $leader', consistency => 'local')")->{out}, 'before the backup', '... reads locally');
 is(on_standby("SELECT value FROM paxos_range('s', consistency => 'local')")->{out}, 'to the standby', '... many rows, too');
 for my $write ("paxos_put('standby', 'no')", "paxos_delete('streamed')", "paxos_batch(ARRAY['a'], ARRAY['b'])",

@@ -23,6 +23,7 @@ for my $i (1 .. 30)
 	for my $id (grep { $_ != $writer } @ids)
 	{
 		my $reached = $cluster->ask($client{$id}, "SELECT paxos_wait($revision)")->{value};
+		$client{$id}->ask('SET paxoskv.read_consistency = local');
 		my $value = $client{$id}->ask("SELECT value FROM paxoskv.data WHERE key = 'own'")->{value};
 		push @missed, "write $i through node $writer on node $id: $value after slot $reached"
 		  if $reached < $revision || $value ne "value $i";

@@ -279,7 +279,12 @@ const char *local_find_object(struct setup *setup)
 	if (object[0] == '\0')
 		object = sql_value(&setup->local, "SELECT 'large objects' FROM pg_largeobject_metadata LIMIT 1");
 	if (object[0] == '\0' && setup->local.version[0] != '\0')
+	{
+		/* The server may belong to no cluster. */
+		sql_execute(&setup->local, "SET paxoskv.read_consistency = local");
 		object = sql_value(&setup->local, "SELECT 'keys' FROM paxoskv.kv LIMIT 1");
+		sql_execute(&setup->local, "RESET paxoskv.read_consistency");
+	}
 	return object;
 }
 

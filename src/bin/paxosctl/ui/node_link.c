@@ -9,7 +9,8 @@
 
 #define CONNECT_MS 3000
 #define SAFE_PATH "pg_catalog,pg_temp"
-#define CONSOLE_OPTIONS "-c search_path=" SAFE_PATH " -c jit=off"
+/* The views must work without a majority. */
+#define CONSOLE_OPTIONS "-c search_path=" SAFE_PATH " -c jit=off -c paxoskv.read_consistency=local"
 
 /* The console has to see each node itself, not the primary behind it. */
 #define NO_RELAY "-c paxoskv.relay=off "

@@ -250,7 +250,7 @@ static bool prepare_session(struct run *run, const char *sql)
 	return done;
 }
 
-/* Plain queries ignore paxoskv.read_consistency, so the node has to catch up first. */
+/* Before 0.8.0, plain queries ignore paxoskv.read_consistency, so the node has to catch up first. */
 static bool set_consistency(struct run *run, const char *schema, const char *level)
 {
 	char *sql =

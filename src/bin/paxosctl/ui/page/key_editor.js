@@ -288,7 +288,7 @@ class KeyEditor {
 
 	async #showHistory() {
 		const sql = `SELECT revision, extract(epoch FROM changed_at) AS changed, role, kind, left(value, 2000) AS value
-			FROM ${latest.cluster.session?.schema}.paxos_history($2::text, partition => $1::text) AS h
+			FROM ${latest.cluster.session?.schema}.paxos_history($2::text, partition => $1::text, consistency => 'linearizable'::text) AS h
 			ORDER BY h.revision DESC LIMIT ${VERSIONS_SHOWN}`;
 		const server = (latest.cluster.best ?? latest.cluster.servers[0]).index;
 		const answer = await run({ server, kind: "view", sql, params: [this.#partition, this.#currentKey] });
