@@ -383,8 +383,10 @@ static inline void compat_reindex_table(Oid table)
 
 #if PG_VERSION_NUM >= 170000
 #define compat_local_transaction_id(process) ((process)->vxid.lxid)
+#define compat_own_virtual_transaction(lxid) ((VirtualTransactionId){MyProcNumber, lxid})
 #else
 #define compat_local_transaction_id(process) ((process)->lxid)
+#define compat_own_virtual_transaction(lxid) ((VirtualTransactionId){MyBackendId, lxid})
 #endif
 
 #if PG_VERSION_NUM >= 160000

@@ -12,6 +12,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
@@ -19,11 +20,14 @@
 #include "libpq/crypt.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
+#include "storage/proc.h"
+#include "storage/sinvaladt.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "serving/term/replicator.h"
@@ -135,6 +139,34 @@ static bool may_log_in(const char *name)
 	return role != NULL && role->rolcanlogin && may_connect(role->oid);
 }
 
+/* ---------------------------------------------------------------- waiting (U4) */
+
+/*
+ * Replay waits for a virtual transaction whose snapshot or lock it has seen, and an election cancels all of them.  The login's transaction
+ * cannot be committed yet, because PostgreSQL still uses its memory.  Its lock on the database has served its purpose.
+ */
+void gate_begin_wait(void)
+{
+	InvalidateCatalogSnapshot();
+	if (!paxoskv_physical || !RecoveryInProgress() || IsNormalProcessingMode())
+		return;
+	MyProc->xmin = InvalidTransactionId;
+	compat_local_transaction_id(MyProc) = InvalidLocalTransactionId;
+	LockReleaseAll(DEFAULT_LOCKMETHOD, false);
+}
+
+void gate_end_wait(void)
+{
+	LocalTransactionId next;
+
+	if (!IsTransactionState() || LocalTransactionIdIsValid(compat_local_transaction_id(MyProc)))
+		return;
+	next = GetNextLocalTransactionId();
+	VirtualXactLockTableInsert(compat_own_virtual_transaction(next));
+	compat_local_transaction_id(MyProc) = next;
+	AcceptInvalidationMessages();
+}
+
 /* ---------------------------------------------------------------- what this node knows */
 
 /* Until the apply worker has started, only the tables can tell. */
@@ -173,7 +205,14 @@ static bool has_current_roles(void)
 	if (primary_active_term() != 0 || !may_have_cluster())
 		return true;
 	if (paxoskv_physical)
-		return replicator->catch_up(deadline);
+	{
+		bool has_caught_up;
+
+		gate_begin_wait();
+		has_caught_up = replicator->catch_up(deadline);
+		gate_end_wait();
+		return has_caught_up;
+	}
 	if (!client_try_sync(deadline))
 		return false;
 	queued = engines_progress().received_slot;

@@ -13,7 +13,6 @@
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
-#include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "serving/term/replicator.h"
@@ -71,9 +70,13 @@ static const char *try_relay(const TermView *view, uint64 deadline)
 				 .deadline =
 					 Max(deadline, clock_ms() + (uint64) Max(ATTEMPT_MIN_MS, paxoskv_election_timeout))};
 	Claim claim = make_claim(view->term);
+	bool is_admitted;
 
 	require_shared_role(claim.role, claim.is_bootstrap_superuser);
-	if (dial_primary(&link, view, &claim))
+	gate_begin_wait();
+	is_admitted = dial_primary(&link, view, &claim);
+	gate_end_wait();
+	if (is_admitted)
 	{
 		move_begin_relayed(&claim, &link, view->primary_id);
 		return NULL;
@@ -126,8 +129,6 @@ static void route_to_primary(void)
 
 		if (pg_atomic_read_u32(&primary_board->is_retiring) != 0)
 			gate_refuse("It is about to restart as a standby.");
-		/* U4: on a standby, the snapshot would hold up replay, and with it an election. */
-		InvalidateCatalogSnapshot();
 		if (is_other_member(view.primary_id))
 		{
 			reason = try_relay(&view, pg_atomic_read_u32(&paxos_shared->admission) == ADMIT &&
@@ -151,8 +152,10 @@ static void route_to_primary(void)
 					 errmsg("could not reach a primary within paxoskv.commit_timeout"),
 					 errdetail("%s", reason),
 					 errhint("Retry, or connect with the option paxoskv.relay=off to read on this node.")));
+		gate_begin_wait();
 		if (pg_atomic_read_u64(&primary_board->term) == view.term)
 			term_sleep(Min(pause_ms, request_time_left(deadline)));
+		gate_end_wait();
 	}
 	primary_follow_term(false);
 	gate_recheck_role();
@@ -181,9 +184,9 @@ static void stay_on_this_node(bool is_application)
 /* U44: the session is read-only on the primary too, so that the application behaves alike on all nodes. */
 static void stay_for_reading(void)
 {
-	/* The login's snapshot could block the replay that this waits for. */
-	InvalidateCatalogSnapshot();
+	gate_begin_wait();
 	replicator->begin_reading();
+	gate_end_wait();
 	gate_recheck_role();
 	SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_DATABASE_USER);
 }
@@ -234,6 +237,11 @@ void relay_client_rejected(Port *port)
 
 void relay_correct_error(ErrorData *error)
 {
+	/* During a login, these can only be conflicts with recovery, which another node may not have. */
+	if (paxoskv_physical && MyProcPort != NULL && IsInitProcessingMode() &&
+		(ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK ||
+		 error->sqlerrcode == ERRCODE_DATABASE_DROPPED))
+		error->sqlerrcode = ERRCODE_CANNOT_CONNECT_NOW;
 	if (ClientAuthInProgress && error->sqlerrcode == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION &&
 		IsTransactionState() && strcmp(MyProcPort->user_name, RELAY_ROLE) != 0 && is_routable(MyProcPort))
 		gate_correct_rejection(MyProcPort, error);
