@@ -27,6 +27,7 @@
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/node_file.h"
+#include "physical/postmaster.h"
 #include "physical/tablespaces.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -177,9 +178,11 @@ uint64 disk_lacks_wal_bytes(void)
 	return reserve - Min(reserve, room);
 }
 
+/* Until replay has begun, asking for the summarizer's position is an error.  A gap in the summaries only makes the next backup a full one. */
 static XLogRecPtr oldest_needed_lsn(XLogRecPtr lsn)
 {
-	XLogRecPtr unsummarized = compat_oldest_unsummarized_lsn();
+	XLogRecPtr unsummarized =
+		postmaster_hold() == HOLD_NONE ? compat_oldest_unsummarized_lsn() : InvalidXLogRecPtr;
 
 	lsn -= Min(lsn, (uint64) wal_keep_size_mb * MB);
 	if (unsummarized != InvalidXLogRecPtr)
