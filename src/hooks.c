@@ -5,7 +5,7 @@
  * the engines see an event can be read here.  All of this runs in every process of the server, including those that never use paxoskv, so
  * each feature returns at once if it has nothing to do.
  *
- * Only sessions that use paxoskv replace PqCommMethods, which is a hook in all but name; client/replies.c does that.
+ * PqCommMethods is a hook in all but name; client/replies.c replaces it, in the sessions that need that.
  */
 #include "postgres.h"
 
@@ -31,6 +31,7 @@
 #include "store/client/deferred_writes.h"
 #include "store/client/doomed.h"
 #include "store/client/late_errors.h"
+#include "store/client/replies.h"
 #include "hooks.h"
 #include "store/commit/commit.h"
 #include "store/commit/local_effects.h"
@@ -51,6 +52,7 @@
 #include "store/shards/request_id.h"
 #include "store/shards/route.h"
 #include "store/shards/serve.h"
+#include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
 #include "store/shared/vitals.h"
@@ -625,6 +627,8 @@ static void on_emit_log(ErrorData *error)
 	relay_correct_error(error);
 	vitals_note_error(error);
 	storage_note_error(error);
+	if (paxoskv_physical)
+		replies_limit_last_error(error);
 	if (next_emit_log != NULL)
 		next_emit_log(error);
 }

@@ -19,6 +19,7 @@
 #include "catalog/pg_control.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "port/pg_bswap.h"
 #include "replication/logicalworker.h"
 #include "replication/syncrep.h"
 #include "storage/ipc.h"
@@ -83,20 +84,20 @@ static bool has_counted = false;
  */
 static void end_connection(const char *error, size_t length)
 {
-	bool is_between_messages = replies_discard();
+	char messages[512] = {RELAY_MESSAGE, 0, 0, 0, 5, REPORT_VOID};
+	size_t at = session_status.ticket != 0 ? 6 : 0;
+	uint32 header = pg_hton32((uint32) (sizeof(header) + length));
 
-	if (is_between_messages && session_status.ticket != 0)
-		replies_send(RELAY_MESSAGE, &(char){REPORT_VOID}, 1);
-	if (is_between_messages)
-		replies_send_last(REPLY_ERROR, error, length);
-	else
-		(void) shutdown(MyProcPort->sock, SHUT_WR);
+	messages[at++] = REPLY_ERROR;
+	memcpy(messages + at, &header, sizeof(header));
+	memcpy(messages + at + sizeof(header), error, length);
+	replies_send_last(messages, at + sizeof(header) + length);
 	whereToSendOutput = DestNone;
 }
 
 /*
- * The backend has to go on waiting, but its client need not.  This runs in a signal handler, so it only acts while the process is asleep
- * at a point where it cannot be sending anything.
+ * The backend has to go on waiting, but its client need not.  This runs in a signal handler, so it only acts while the process is asleep,
+ * and calls nothing that can report an error.
  */
 static void give_up_client(void)
 {
@@ -108,8 +109,8 @@ static void give_up_client(void)
 	uint32 event = MyProc->wait_event_info;
 
 	if (whereToSendOutput != DestRemote ||
-		(event != WAIT_EVENT_SYNC_REP && !wait_is_of_class(event, PG_WAIT_LOCK) &&
-		 !wait_is_of_class(event, PG_WAIT_LWLOCK)))
+		(event != WAIT_EVENT_SYNC_REP && event != WAIT_EVENT_CLIENT_WRITE &&
+		 !wait_is_of_class(event, PG_WAIT_LOCK) && !wait_is_of_class(event, PG_WAIT_LWLOCK)))
 		return;
 	end_connection(error, sizeof(error));
 	ClientConnectionLost = InterruptPending = true;
@@ -167,10 +168,15 @@ pg_noreturn static void crash_without_quorum(void)
 	pg_unreachable();
 }
 
-/* PostgreSQL warns before it gives up the wait, and the commit is still invisible then.  No other message is raised during the wait. */
+/*
+ * PostgreSQL warns before it gives up the wait, and the commit is still invisible then.  A message that interrupts the sleep comes from a
+ * signal handler, and the wait goes on.
+ */
 static void watch_messages(void *unused)
 {
-	if (shield.is_raised && MyProc->syncRepState == SYNC_REP_WAITING)
+	if (shield.is_raised && MyProc->syncRepState == SYNC_REP_WAITING &&
+		MyProc->wait_event_info != WAIT_EVENT_SYNC_REP &&
+		(geterrcode() == ERRCODE_WARNING || geterrcode() == ERRCODE_ADMIN_SHUTDOWN))
 		crash_without_quorum();
 }
 

@@ -29,6 +29,7 @@
 #include "physical/switchover.h"
 #include "physical/tablespaces.h"
 #include "store/client/client.h"
+#include "store/client/replies.h"
 #include "store/shared/settings.h"
 
 /* ---------------------------------------------------------------- the store */
@@ -88,6 +89,7 @@ static void shmem_attach(void)
 
 static void login_passed(const char *role)
 {
+	replies_install();
 	if (am_walsender && strcmp(role, RELAY_ROLE) != 0)
 		reserve_admit_outsider();
 }

@@ -35,8 +35,6 @@
 #define READ_BYTES (64 * 1024)
 /* More than the kernels buffer, so that a request that a parked backend has not read is always complete. */
 #define KEPT_BYTES_MAX (16 * 1024 * 1024)
-/* PQ_SEND_BUFFER_SIZE, which is private to the server. */
-#define SEND_BYTES 8192
 #define POLL_MS 400
 #define RETRY_MIN_MS 20
 /* Idle sessions move after one to two times this, so that their logins do not delay those of the busy ones. */
@@ -474,7 +472,8 @@ static ForwardEnd forward(uint32 primary_id)
 static void relay(uint32 primary_id)
 {
 	static const struct conversation_host host = {
-		READ_BYTES, KEPT_BYTES_MAX, resize, saved_state_take_report, saved_state_confirm, NULL, SEND_BYTES};
+		READ_BYTES,          KEPT_BYTES_MAX, resize,           saved_state_take_report,
+		saved_state_confirm, NULL,           SEND_BUFFER_BYTES};
 	MemoryContext context = CurrentMemoryContext;
 	sigjmp_buf *main_loop = PG_exception_stack;
 

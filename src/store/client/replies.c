@@ -11,11 +11,17 @@
 #include "pgstat.h"
 #include "storage/ipc.h"
 #include "storage/sinval.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "store/client/port.h"
 #include "store/client/replies.h"
 #include "store/shared/clock.h"
+
+/* A type byte and a length. */
+#define HEADER_BYTES 5
+#define LAST_WORDS_MS 1000
 
 static const PQcommMethods *next_methods = NULL;
 static PQcommMethods methods;
@@ -25,6 +31,15 @@ static ReplyListener reply_listener = NULL;
 static ReplyGate reply_gate = NULL;
 static ReplyGate tracker_gate = NULL;
 static void (*tracker_after_ready)(void) = NULL;
+
+/* How many bytes have gone into the send buffer since it was last seen to be empty. */
+static size_t queued_bytes = 0;
+
+static int queue_message(char type, const char *body, size_t length)
+{
+	queued_bytes = (next_methods->is_send_pending() ? queued_bytes : 0) + HEADER_BYTES + length;
+	return next_methods->putmessage(type, body, length);
+}
 
 static int put_message(char type, const char *body, size_t length)
 {
@@ -40,7 +55,7 @@ static int put_message(char type, const char *body, size_t length)
 	}
 	if ((reply_gate == NULL || reply_gate(type, body, length)) &&
 		(tracker_gate == NULL || tracker_gate(type, body, length)))
-		result = next_methods->putmessage(type, body, length);
+		result = queue_message(type, body, length);
 	if (reply_listener != NULL)
 		reply_listener(type);
 	if (type == REPLY_READY_FOR_QUERY && tracker_after_ready != NULL)
@@ -53,7 +68,7 @@ int replies_flush(void)
 	return next_methods->flush();
 }
 
-static void install(void)
+void replies_install(void)
 {
 	if (next_methods != NULL || MyProcPort == NULL)
 		return;
@@ -66,32 +81,32 @@ static void install(void)
 void replies_set_filter(ReplyFilter filter)
 {
 	reply_filter = filter;
-	install();
+	replies_install();
 }
 
 void replies_set_override(ReplyFilter filter)
 {
 	overriding_filter = filter;
-	install();
+	replies_install();
 }
 
 void replies_set_listener(ReplyListener listener)
 {
 	reply_listener = listener;
-	install();
+	replies_install();
 }
 
 void replies_set_gate(ReplyGate gate)
 {
 	reply_gate = gate;
-	install();
+	replies_install();
 }
 
 void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), int (*flush)(void))
 {
 	tracker_gate = gate;
 	tracker_after_ready = after_ready;
-	install();
+	replies_install();
 	methods.flush = flush;
 }
 
@@ -126,49 +141,54 @@ StringInfo reply_make_error(const char *body, const char *sqlstate, const char *
 
 void replies_send(char type, const char *body, size_t length)
 {
-	(void) next_methods->putmessage(type, body, length);
+	(void) queue_message(type, body, length);
 }
 
-/* The buffer is private to the server, which only ever empties it into the socket of MyProcPort. */
-bool replies_discard(void)
-{
-	const PQcommMethods *server = next_methods != NULL ? next_methods : PqCommMethods;
-	Port *client = MyProcPort;
-	Port sink = {0};
-	uint8 bytes[2 * UNREAD_BYTES_MAX];
-	ssize_t length;
-	ssize_t at = 0;
-	int ends[2];
+/* ---------------------------------------------------------------- ending the connection */
 
-	if (!server->is_send_pending())
-		return true;
-	if (socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0)
-		return false;
-	sink.sock = ends[0];
-	MyProcPort = &sink;
-	(void) server->flush_if_writable();
-	MyProcPort = client;
-	length = recv(ends[1], bytes, sizeof(bytes), MSG_DONTWAIT);
-	(void) close(ends[0]);
-	(void) close(ends[1]);
-	/* The buffer begins with the rest of a message if that has overflowed it, and the lengths then do not add up. */
-	while (at + 5 <= length)
-		at += 1 + (ssize_t) ((uint32) bytes[at + 1] << 24 | bytes[at + 2] << 16 | bytes[at + 3] << 8 |
-							 bytes[at + 4]);
-	return at == length && !server->is_send_pending();
+/* The server's own callback logs. */
+static void ignore_tls_event(const SSL *ssl, int type, int value)
+{
 }
 
-void replies_send_last(char type, const char *body, size_t length)
+/*
+ * The server's functions report a failed send, so this uses none of them.  Its buffer is sent in the middle of a message only when it
+ * overflows.  GSSAPI has no other way to encrypt, so such a client only sees the connection end.
+ */
+void replies_send_last(const char *messages, size_t length)
 {
-	const PQcommMethods *server = next_methods != NULL ? next_methods : PqCommMethods;
-	const PQcommMethods *current = PqCommMethods;
+	SSL *ssl = port_ssl(MyProcPort);
 
-	/* The server's function for this goes through the table again. */
-	PqCommMethods = server;
-	server->putmessage_noblock(type, body, length);
-	(void) server->flush_if_writable();
-	PqCommMethods = current;
+	if (MyProc->wait_event_info != WAIT_EVENT_CLIENT_WRITE && next_methods != NULL &&
+		(queued_bytes <= SEND_BUFFER_BYTES || !next_methods->is_send_pending()))
+	{
+		if (ssl != NULL)
+		{
+			SSL_set_info_callback(ssl, ignore_tls_event);
+			(void) SSL_write(ssl, messages, (int) length);
+		}
+		else if (MyProcPort->gss == NULL)
+			(void) send(MyProcPort->sock, messages, length, MSG_DONTWAIT | MSG_NOSIGNAL);
+	}
 	(void) shutdown(MyProcPort->sock, SHUT_WR);
+}
+
+/* A signal handler.  A termination is the only interrupt that ends a blocked send. */
+static void stop_sending(void)
+{
+	if (!proc_exit_inprogress && MyProc->wait_event_info == WAIT_EVENT_CLIENT_WRITE)
+		ProcDiePending = InterruptPending = true;
+}
+
+void replies_limit_last_error(const ErrorData *error)
+{
+	static bool is_limited = false;
+
+	if (error->elevel != FATAL || is_limited || MyProcPort == NULL || MyProc == NULL)
+		return;
+	is_limited = true;
+	enable_timeout_every(RegisterTimeout(USER_TIMEOUT, stop_sending),
+						 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), LAST_WORDS_MS), LAST_WORDS_MS);
 }
 
 /* ---------------------------------------------------------------- waiting for the client */

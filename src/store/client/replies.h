@@ -2,7 +2,7 @@
  * replies.h - observes the protocol messages that a backend sends to its client.
  *
  * PostgreSQL has no hook for "the client has its answer", nor one that sees every error.  It does send all messages through
- * a table of functions that can be replaced, PqCommMethods.  Only sessions that use paxoskv replace it.
+ * a table of functions that can be replaced, PqCommMethods.  Outside physical mode, only sessions that use paxoskv replace it.
  */
 #ifndef PAXOSKV_CLIENT_REPLIES_H
 #define PAXOSKV_CLIENT_REPLIES_H
@@ -39,10 +39,15 @@ extern void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), int (
 extern int replies_flush(void);
 /* Sends a message that none of them sees. */
 extern void replies_send(char type, const char *body, size_t length);
-/* Likewise, but never waits, and then shuts the connection down. */
-extern void replies_send_last(char type, const char *body, size_t length);
-/* Empties the send buffer without sending it.  Returns false if the client may have a part of a message. */
-extern bool replies_discard(void);
+/* The setters call this.  replies_send_last() needs it from before the session's first reply. */
+extern void replies_install(void);
+/*
+ * Sends complete messages in place of the buffered ones, unless the client may have a part of a message, and ends the output.  It never
+ * waits or reports anything, so a signal handler may call it while the process is asleep.
+ */
+extern void replies_send_last(const char *messages, size_t length);
+/* Called for each message that is logged.  Keeps a client that does not read its FATAL error from holding up the exit, and so a shutdown. */
+extern void replies_limit_last_error(const ErrorData *error);
 
 /*
  * For the listener, after ReadyForQuery: flushes it and sleeps as the idle server would.  False if the latch was set or the timeout has
@@ -61,6 +66,8 @@ extern bool replies_discard_input(void);
  */
 extern bool replies_await_hangup(int timeout_ms);
 
+/* PQ_SEND_BUFFER_SIZE, which is private to the server. */
+#define SEND_BUFFER_BYTES 8192
 /* The size of the server's receive buffer. */
 #define UNREAD_BYTES_MAX 8192
 /* Makes the server read these bytes next.  Its receive buffer must be empty. */

@@ -14,6 +14,7 @@
 PG_MODULE_MAGIC;
 PG_FUNCTION_INFO_V1(start_thread);
 PG_FUNCTION_INFO_V1(cancel_on_sigusr2);
+PG_FUNCTION_INFO_V1(warn_on_sigusr2);
 
 static void *idle(void *unused)
 {
@@ -41,5 +42,16 @@ static void cancel(int number)
 Datum cancel_on_sigusr2(PG_FUNCTION_ARGS)
 {
 	(void) signal(SIGUSR2, cancel);
+	PG_RETURN_VOID();
+}
+
+static void warn(int number)
+{
+	elog(WARNING, "a signal has arrived");
+}
+
+Datum warn_on_sigusr2(PG_FUNCTION_ARGS)
+{
+	(void) signal(SIGUSR2, warn);
 	PG_RETURN_VOID();
 }

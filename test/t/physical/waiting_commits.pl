@@ -71,7 +71,7 @@ $impostor->kill_kill;
 
 my $library = PostgreSQL::Test::Utils::tempdir() . '/interference.so';
 system_or_bail(qw(cc -shared -fPIC -pthread -I), `pg_config --includedir-server` =~ s/\n//r, '-o', $library, $0 =~ s,[^/]*\z,interference.c,r);
-$cluster->query(1, "CREATE FUNCTION $_() RETURNS void LANGUAGE c AS '$library'") for qw(start_thread cancel_on_sigusr2);
+$cluster->query(1, "CREATE FUNCTION $_() RETURNS void LANGUAGE c AS '$library'") for qw(start_thread cancel_on_sigusr2 warn_on_sigusr2);
 $cluster->query(1, 'GRANT SET ON PARAMETER log_min_messages TO app');
 
 sub cancel_commit
@@ -91,6 +91,11 @@ $cluster->query(1, 'SELECT pg_sleep(0.3)');
 is($cluster->query(1, $count), 10, "a cancel request that reaches another thread does not end a commit's wait");
 $cluster->resume(1);
 is(outcome($threaded), 'INSERT 0 1', '... so the quorum acknowledges it');
+
+my $talkative = cancel_commit('SELECT warn_on_sigusr2()', 'USR2');
+$cluster->wait_for_log(1, qr/a signal has arrived/);
+$cluster->resume(1);
+is(outcome($talkative), 'INSERT 0 1', 'a message that does not end the wait is harmless');
 
 $cluster->expect([ $cluster->ids ], 'crash', like => qr/before a majority had it|terminated by signal 6/);
 for my $silence ('', 'SET client_min_messages = error; SET log_min_messages = error;')
