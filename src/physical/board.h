@@ -21,6 +21,7 @@
  *	 timelines.c		timeline history files, and promotion
  *	 archiving.c		keeps the WAL archive complete across changes of the primary
  *	 decoding.c			lets consumers of logical decoding continue after a failover
+ *	 outsiders.c		keeps WAL that a failover can lose from all but the voters
  *	 commit.c			commits that only a quorum can end, and tickets in the WAL
  *	 statements.c		which statements may run on this node
  *	 readers.c			the sessions that stay on a standby for bounded or fresh reads
@@ -113,6 +114,7 @@ typedef struct SendersBoard
 	uint32 voter_ids[PAXOS_MAX_MEMBERS];
 	int quorum; /* how many standbys among those have to acknowledge a commit */
 	Sender senders[PAXOS_MAX_MEMBERS];
+	struct wal_position safe;  /* see outsiders.c */
 	uint64 earlier_quorum_lsn; /* of the voters that are no longer counted; protected by SyncRepLock */
 } SendersBoard;
 

@@ -1,8 +1,7 @@
 /*
  * decoding.c - lets a consumer of logical decoding continue after a failover.
  *
- * PostgreSQL decodes whatever is flushed locally.  A consumer that got ahead of the majority would keep commits that a failover undoes, and
- * then skip those that take their place in the WAL.  From version 17, standbys also copy the primary's failover slots.
+ * From version 17, standbys copy the primary's failover slots.  outsiders.c keeps the consumer from getting ahead of the majority.
  */
 #include "postgres.h"
 
@@ -11,14 +10,12 @@
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
-#include "replication/walsender_private.h"
 
 #include "pg_compat.h"
 #include "physical/board.h"
 #include "physical/decoding.h"
 #include "physical/senders.h"
 #include "serving/term/term.h"
-#include "store/client/replies.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
@@ -74,42 +71,6 @@ void decoding_divert_feedback(char *catalog_xmin, uint32 primary_id)
 	pg_atomic_write_u32(&paxos_shared->state.vitals.needed_catalog_xmin, needed);
 	if (TransactionIdIsValid(held) && TransactionIdPrecedesOrEquals(held, needed))
 		memset(catalog_xmin, 0, sizeof(needed));
-}
-
-/* ---------------------------------------------------------------- on the primary */
-
-/*
- * The sender's position is the start of the record that it is decoding.  A standby acknowledges up to the end of a record or of a page, so
- * any later position within a page covers all of that record.
- */
-static bool covers_record(XLogRecPtr acknowledged)
-{
-	return acknowledged > MyWalSnd->sentPtr && acknowledged % XLOG_BLCKSZ != 0;
-}
-
-static bool await_majority(char type, const char *body, size_t length)
-{
-	static XLogRecPtr acknowledged = InvalidXLogRecPtr;
-	XLogRecPtr flushed;
-
-	if (type != 'd' || MyReplicationSlot == NULL || covers_record(acknowledged) || RecoveryInProgress())
-		return true;
-	flushed = GetFlushRecPtr(NULL);
-	/* A single voter acknowledges all positions in advance. */
-	while ((acknowledged = Min(senders_quorum_lsn(), flushed)) < flushed && !covers_record(acknowledged))
-	{
-		/* A shutdown would wait for this process. */
-		if (pg_atomic_read_u32(&primary_board->is_retiring) != 0)
-			ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
-							errmsg("terminating connection because this node is no longer the primary")));
-		term_sleep(1);
-	}
-	return true;
-}
-
-void decoding_hold_back(void)
-{
-	replies_set_gate(await_majority);
 }
 
 /* ---------------------------------------------------------------- on a standby */

@@ -8,8 +8,6 @@
 
 #include "replication/walreceiver.h"
 
-/* In a logical WAL sender: from now on, it sends only what a majority has. */
-extern void decoding_hold_back(void);
 /* U31, in the WAL keeper: makes this node's slot keep the catalog rows that the standbys' slots need. */
 extern void decoding_hold_catalogs(void);
 /* U31, in the WAL receiver: publishes that field of a feedback message, and clears it if the primary's slot covers it. */

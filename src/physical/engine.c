@@ -12,11 +12,11 @@
 #include "physical/condition.h"
 #include "physical/data_files.h"
 #include "physical/database_copies.h"
-#include "physical/decoding.h"
 #include "physical/engine.h"
 #include "physical/freshness.h"
 #include "physical/member_guard.h"
 #include "physical/outcomes.h"
+#include "physical/outsiders.h"
 #include "physical/postmaster.h"
 #include "physical/readers.h"
 #include "physical/receiver.h"
@@ -73,6 +73,7 @@ static void start_server(void)
 	database_copies_wrap_redo();
 	replay_locks_wrap_redo();
 	physical_watch_builtins();
+	outsiders_wrap_builtins();
 }
 
 static Size shmem_size(void)
@@ -122,8 +123,8 @@ static void submit(XactEvent event)
 /* The login is a transaction too. */
 static void finish(XactEvent event)
 {
-	if (am_db_walsender)
-		decoding_hold_back();
+	if (am_walsender)
+		outsiders_hold_back();
 	physical_end_transaction(event);
 	readers_end_transaction();
 }

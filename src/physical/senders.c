@@ -25,7 +25,6 @@
 
 #include "pg_compat.h"
 #include "physical/board.h"
-#include "physical/local_wal.h"
 #include "physical/reserve.h"
 #include "physical/senders.h"
 #include "physical/tablespaces.h"
@@ -51,6 +50,9 @@
 #define ROLE_CHECK_MS 1000
 #define STOP_GRACE_MS 200
 #define STOP_LIMIT_MS 1000
+
+/* The member that this process serves, or 0. */
+static uint32 peer_id = 0;
 
 static char *store_text(const struct control *control, uint32 node_id)
 {
@@ -174,34 +176,15 @@ static void pause_or_refuse(uint64 term, uint64 deadline)
 	term_sleep(POLL_MS);
 }
 
-/* U23: if no member waits for the shutdown checkpoint, an outside standby must not get it either, because it would diverge. */
-static void end_outside_senders(void)
-{
-	const ControlFileData *file = local_wal_control_file();
-
-	for (int i = 0; i < max_wal_senders && file->state != DB_SHUTDOWNED; i++)
-	{
-		pid_t pid = WalSndCtl->walsnds[i].pid;
-
-		if (pid != 0)
-			(void) kill(pid, SIGTERM);
-	}
-}
-
 /* PostgreSQL assigns a sender's own slot after the login, and so releases it before this, when other senders count it no longer. */
 static void release_entry(int code, Datum entry)
 {
 	SendersBoard *board = &physical_board->senders;
-	bool is_last = true;
 
 	Assert(MyWalSnd == NULL);
 	SpinLockAcquire(&board->mutex);
 	*(Sender *) DatumGetPointer(entry) = (Sender){0};
-	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
-		is_last &= board->senders[i].node_id == 0;
 	SpinLockRelease(&board->mutex);
-	if (is_last && pg_atomic_read_u32(&primary_board->is_retiring) != 0)
-		end_outside_senders();
 	primary_wake(TERM_KEEPER);
 }
 
@@ -341,9 +324,23 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 {
 	if (strcmp(request, PROBE_REQUEST) != 0)
 		check_request(node_id, request);
+	peer_id = node_id;
 	override_settings();
 	am_db_walsender = false;
 	become_superuser(port);
+}
+
+/* A member that is about to vote counts too, because the others may need it for a majority. */
+bool senders_serves_voter(void)
+{
+	const volatile uint32 *voter_ids = physical_board->senders.voter_ids;
+
+	if (peer_id == 0)
+		return false;
+	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+		if (voter_ids[i] == peer_id)
+			return true;
+	return !term_node_is_unwanted(peer_id);
 }
 
 /* ---------------------------------------------------------------- the relay role */
@@ -412,18 +409,21 @@ uint64 senders_quorum_lsn(void)
 	return lsn;
 }
 
+uint64 senders_majority_lsn(void)
+{
+	uint64 lsn;
+
+	LWLockAcquire(SyncRepLock, LW_SHARED);
+	lsn = Max(WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH], physical_board->senders.earlier_quorum_lsn);
+	LWLockRelease(SyncRepLock);
+	return lsn;
+}
+
 /* Every commit calls this, and nearly always passes without the lock. */
 bool senders_had_quorum(uint64 lsn)
 {
-	bool had_quorum =
-		SIZEOF_VOID_P == 8 && *(volatile XLogRecPtr *) &WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH] >= lsn;
-
-	if (had_quorum)
-		return true;
-	LWLockAcquire(SyncRepLock, LW_SHARED);
-	had_quorum = Max(WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH], physical_board->senders.earlier_quorum_lsn) >= lsn;
-	LWLockRelease(SyncRepLock);
-	return had_quorum;
+	return (SIZEOF_VOID_P == 8 && *(volatile XLogRecPtr *) &WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH] >= lsn) ||
+		   senders_majority_lsn() >= lsn;
 }
 
 /* A single voter stops acknowledging its own commits here, so that the barrier, which is read afterwards, covers them all. */

@@ -32,6 +32,8 @@ extern char senders_read_reply(Link *link, Reply *reply);
 
 /* See Replicator.admit_peer. */
 extern void senders_admit(Port *port, uint32 node_id, const char *request);
+/* Whether this process has admitted a node that may have WAL before a majority does (U30). */
+extern bool senders_serves_voter(void);
 /* Creates or restores the relay role in the background, at the start of a term and when its login has failed. */
 extern void senders_repair_role(void);
 
@@ -45,7 +47,9 @@ extern bool senders_prepare_shutdown(void);
 extern void senders_tend(struct steward_facts *facts);
 /* Returns how far a quorum has acknowledged the WAL. */
 extern uint64 senders_quorum_lsn(void);
-/* Whether a quorum has ever acknowledged that position, even if the voters have changed since. */
+/* Returns how far a quorum has ever acknowledged it, even if the voters have changed since. */
+extern uint64 senders_majority_lsn(void);
+/* Whether that covers the position. */
 extern bool senders_had_quorum(uint64 lsn);
 
 #endif /* PAXOSKV_PHYSICAL_SENDERS_H */

@@ -13,6 +13,7 @@
 #include "postmaster/bgwriter.h"
 #include "replication/slot.h"
 #include "replication/walreceiver.h"
+#include "storage/ipc.h"
 
 #include "base/log_limit.h"
 #include "pg_compat.h"
@@ -25,6 +26,7 @@
 #include "physical/freshness.h"
 #include "physical/member_guard.h"
 #include "physical/node_file.h"
+#include "physical/outsiders.h"
 #include "physical/postmaster.h"
 #include "physical/rejoin.h"
 #include "physical/replay.h"
@@ -177,6 +179,12 @@ static void hurry_first_checkpoint(void)
 		RequestCheckpoint(CHECKPOINT_IMMEDIATE);
 }
 
+/* A fast shutdown ends this worker first, so it also calls this when it exits. */
+static void note_shutdown(int code, Datum argument)
+{
+	pg_atomic_write_u32(&physical_board->is_stopping, server_is_stopping());
+}
+
 static long take_turn(void *state, bool has_new_settings)
 {
 	WalKeeper *keeper = state;
@@ -185,7 +193,8 @@ static long take_turn(void *state, bool has_new_settings)
 	if (!RecoveryInProgress())
 		runaways_watch();
 	freshness_measure();
-	pg_atomic_write_u32(&physical_board->is_stopping, server_is_stopping());
+	outsiders_note_safe_position();
+	note_shutdown(0, (Datum) 0);
 	if (!RecoveryInProgress() || HotStandbyActive())
 		postmaster_note_running();
 	/* Until replay has begun, the startup process may not have loaded the slots. */
@@ -224,5 +233,6 @@ void paxoskv_wal_keeper_main(Datum argument)
 	worker_start(NULL);
 	/* Releasing a slot changes the process's entry in the ProcArray, so it has to have one. */
 	InitProcessPhase2();
+	before_shmem_exit(note_shutdown, (Datum) 0);
 	worker_loop(take_turn, &keeper);
 }
