@@ -54,7 +54,6 @@ void physical_board_attach(void)
 	board->life = random_number() | 1;
 	pg_atomic_init_u32(&board->has_steward_run, 0);
 	pg_atomic_init_u32(&board->may_read, 0);
-	pg_atomic_init_u32(&board->blocker, 0);
 	pg_atomic_init_u32(&board->is_cloning, 0);
 	pg_atomic_init_u64(&board->keep_lsn, 0);
 	pg_atomic_init_u64(&board->archived_lsn, 0);

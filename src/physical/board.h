@@ -134,7 +134,6 @@ typedef struct PhysicalBoard
 	/* Written by the steward. */
 	pg_atomic_uint32 has_steward_run;
 	pg_atomic_uint32 may_read; /* U13: as a standby */
-	pg_atomic_uint32 blocker;  /* the process that has made the last drain fail */
 	pg_atomic_uint32 is_cloning;
 
 	/* Written by the job that clones, and reset by the steward. */

@@ -192,7 +192,7 @@ enum job_state switchover_drain(const struct steward_facts *facts)
 		held_ms = 0;
 	else if (held_ms == 0 && drain_await_transactions(is_ready(facts)))
 		held_ms = facts->now_ms;
-	pg_atomic_write_u32(&physical_board->blocker, drain_blocker());
+	pg_atomic_write_u32(&paxos_shared->state.vitals.transfer_blocker, drain_blocker());
 	if (held_ms != 0 && !drain_has_work(limit_ms))
 		return JOB_DONE;
 	if (held_ms != 0)
@@ -368,14 +368,30 @@ static void release_snapshot(void)
 	VirtualXactLockTableCleanup();
 }
 
+/* Returns the process that has kept the primary's latest transfer waiting, or 0. */
+static uint32 find_blocker(uint32 primary_id)
+{
+	StateBoard *board = &paxos_shared->state;
+	uint32 pid = 0;
+
+	if (term_is_ours())
+		return pg_atomic_read_u32(&board->vitals.transfer_blocker);
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (const NodeState *node = board->nodes; node < board->nodes + board->n_nodes; node++)
+		if (node->node_id == primary_id)
+			pid = node->details.transfer_blocker;
+	LWLockRelease(paxos_shared->status_lock);
+	return pid;
+}
+
 pg_noreturn static void report_failure(uint32 node_id, const struct control *control, bool is_unchanged)
 {
 	const char *obstacle = find_obstacle(control, physical_live_places(control), node_id);
-	uint32 blocker = term_is_ours() ? pg_atomic_read_u32(&physical_board->blocker) : 0;
+	uint32 blocker = find_blocker(control->primary_id);
 
 	if (obstacle == NULL && blocker != 0)
-		obstacle = psprintf("Process %u on node %d did not finish its transaction in time.", blocker,
-							paxoskv_node_id);
+		obstacle = psprintf("Process %u on node %u did not finish its transaction in time.", blocker,
+							control->primary_id);
 	ereport(
 		ERROR,
 		(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

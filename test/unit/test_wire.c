@@ -434,6 +434,7 @@ static struct state_message full_state(void)
 	memset(m.details.idle_slot, 's', sizeof(m.details.idle_slot) - 1);
 	memset(m.details.replay_error, 'e', sizeof(m.details.replay_error) - 1);
 	m.details.reload_mark = UINT64_MAX - 2;
+	m.details.transfer_blocker = UINT32_MAX - 2, m.details.server_version = UINT32_MAX - 3;
 	for (int kind = 0; kind < N_BACKLOG_KINDS; kind++)
 	{
 		m.details.cleanup[kind].lasted_ms = UINT64_MAX - (uint64_t) kind;

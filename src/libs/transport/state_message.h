@@ -119,9 +119,11 @@ struct state_details
 		stall_ms; /* for how long its replay has stood still, for a reason that a failover would not end */
 	uint64_t archive_left_s; /* U38: how long the primary can go on without archiving; 0 if unknown */
 	char replay_error[256];
-	char idle_slot[64];    /* an inactive replication slot that retains much WAL */
-	uint32_t catalog_xmin; /* U31: what a standby's slots need, or what the primary holds for them */
-	uint64_t reload_mark;  /* changes with each start and reload */
+	char idle_slot[64];        /* an inactive replication slot that retains much WAL */
+	uint32_t catalog_xmin;     /* U31: what a standby's slots need, or what the primary holds for them */
+	uint32_t transfer_blocker; /* the process that the latest transfer has been waiting for, or 0 */
+	uint32_t server_version;   /* server_version_num; 0 from version 0.7.0 */
+	uint64_t reload_mark;      /* changes with each start and reload */
 	struct login_result logins[STATE_LOGINS_MAX];
 };
 

@@ -52,6 +52,8 @@ static void put_vitals(Paxoskv__State *to, const struct state_message *message)
 	to->pending_restarts = message->details.pending_restarts;
 	to->idle_slot = (char *) message->details.idle_slot;
 	to->catalog_xmin = message->details.catalog_xmin;
+	to->transfer_blocker = message->details.transfer_blocker;
+	to->server_version = message->details.server_version;
 	to->expiry_behind_ms = message->details.cleanup[BACKLOG_EXPIRY].lasted_ms;
 	to->expiry_partition = (char *) message->details.cleanup[BACKLOG_EXPIRY].partition;
 	to->history_behind_ms = message->details.cleanup[BACKLOG_HISTORY].lasted_ms;
@@ -239,6 +241,8 @@ static void get_vitals(struct state_message *m, const Paxoskv__State *from)
 	m->details.pending_restarts = from->pending_restarts;
 	get_text(m->details.idle_slot, sizeof(m->details.idle_slot), from->idle_slot);
 	m->details.catalog_xmin = from->catalog_xmin;
+	m->details.transfer_blocker = from->transfer_blocker;
+	m->details.server_version = from->server_version;
 	m->details.cleanup[BACKLOG_EXPIRY].lasted_ms = from->expiry_behind_ms;
 	get_text(m->details.cleanup[BACKLOG_EXPIRY].partition, sizeof(m->details.cleanup[0].partition),
 			 from->expiry_partition);

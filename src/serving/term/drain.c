@@ -64,11 +64,19 @@ static struct
 
 /* ---------------------------------------------------------------- waiting for long transactions */
 
-/* Such a wait need never end, as for the standby of a leader election. */
+/*
+ * Such a wait need never end, as for the standby of a leader election.  Nor need one for a client that has stopped in the middle of a
+ * request, or that does not read an answer which needs no snapshot, such as a watch's.  Neither has a transaction that is worth saving.
+ */
 static bool is_waiter(int procno)
 {
+	const volatile PGPROC *process = GetPGProcByNumber(procno);
 	uint32 event = shmem_wait_event_of(procno);
 
+	if (event == WAIT_EVENT_CLIENT_READ)
+		return !LocalTransactionIdIsValid(compat_local_transaction_id(process));
+	if (event == WAIT_EVENT_CLIENT_WRITE)
+		return !TransactionIdIsValid(process->xmin);
 	return event == (PG_WAIT_LOCK | LOCKTAG_ADVISORY) || event >> 24 == PG_WAIT_EXTENSION >> 24;
 }
 

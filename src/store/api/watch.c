@@ -480,6 +480,9 @@ Datum paxos_watch(PG_FUNCTION_ARGS)
 	begin_watch(&watch, fcinfo);
 	shard_route_read(fcinfo, &watch.span, watch_here, &watch, NULL);
 	MemoryContextDelete(watch.row_memory);
+	/* A client that does not read the answer must hold up neither VACUUM nor a transfer. */
+	if (watch.wait.hidden)
+		client_give_up_snapshot();
 	PG_RETURN_NULL();
 }
 

@@ -140,6 +140,7 @@ static void vitals_board_init(VitalsBoard *board)
 	pg_atomic_init_u64(&board->stall_ms, 0);
 	pg_atomic_init_u64(&board->archive_left_s, 0);
 	pg_atomic_init_u32(&board->held_catalog_xmin, 0);
+	pg_atomic_init_u32(&board->transfer_blocker, 0);
 	pg_atomic_init_u32(&board->needed_catalog_xmin, 0);
 }
 

@@ -77,6 +77,7 @@ typedef struct VitalsBoard
 	char idle_slot[NAMEDATALEN]; /* under status_lock */
 	pg_atomic_uint32 held_catalog_xmin;
 	pg_atomic_uint32 needed_catalog_xmin; /* the WAL receiver: a standby tells this one instead */
+	pg_atomic_uint32 transfer_blocker;    /* the steward */
 	pg_atomic_uint32 reload;              /* the postmaster: VITAL_RELOAD_FAILED, or 0 */
 	pg_atomic_uint64 connected_ms;        /* backends: when a client last reached authentication over TCP */
 	pg_atomic_uint64 login_prober_ms;     /* the login prober: when it last made progress, */
