@@ -65,15 +65,21 @@ static uint64 measure_lag(uint64 target, uint64 replayed)
 static uint32 measure_standby(uint64 *lag_ms)
 {
 	static bool has_caught_up = false;
+	static uint64 streamed_ms = 0;
 	const struct control *control = physical_read_control();
 	int place = control_place(control, (uint32) paxoskv_node_id);
 	TimeLineID timeline;
 	XLogRecPtr replayed = GetXLogReplayRecPtr(&timeline);
+	uint64 now_ms = clock_ms();
 	bool streams;
 
 	SpinLockAcquire(&physical_board->receiver.mutex);
-	streams = physical_board->receiver.is_streaming && timeline == control->term && place >= 0;
+	if (physical_board->receiver.is_streaming)
+		streamed_ms = now_ms;
 	SpinLockRelease(&physical_board->receiver.mutex);
+	/* U11: every change of the voters makes all standbys reconnect, which is no fault unless it lasts. */
+	streams = streamed_ms != 0 && now_ms <= streamed_ms + (uint64) paxoskv_election_timeout &&
+			  timeline == control->term && place >= 0;
 	*lag_ms = measure_lag(control_primary_lsn(control), replayed);
 	/* A node with failing storage never reports that it is ready. */
 	has_caught_up = streams && (has_caught_up || control_has_flag(control, place, REPORT_IS_READY) ||

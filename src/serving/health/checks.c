@@ -530,6 +530,7 @@ static const struct
 	{"archiving", check_archiving, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"retained_wal", check_retained_wal, EACH_MEMBER, IN_PHYSICAL_MODE},
 	{"slots", check_slots, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
+	{"release", check_release, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},
 	{"expiry", check_expired_keys, ONCE, IF_CURRENT},
@@ -551,7 +552,7 @@ static const struct
 Health health_of_cluster(void)
 {
 	const Evidence *evidence = evidence_gather();
-	Checker checker = {.evidence = evidence};
+	Checker checker = {.evidence = evidence, .health.advice = {HEALTHY, 0, "", "", ""}};
 
 	for (int i = 0; i < (int) lengthof(checks); i++)
 	{

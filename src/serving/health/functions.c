@@ -44,22 +44,22 @@ static void put_problem(FunctionCallInfo fcinfo, HealthVerdict verdict, const He
 Datum paxos_health(PG_FUNCTION_ARGS)
 {
 	HealthVerdict verdict = HEALTHY;
-	List *problems;
+	Health health;
 	ListCell *cell;
 
 	client_require_database();
 	InitMaterializedSRF(fcinfo, 0);
-	problems = health_of_store().problems;
+	health = health_of_store();
 	for (HealthVerdict severity = UNAVAILABLE; severity > HEALTHY; severity--)
-		foreach (cell, problems)
+		foreach (cell, health.problems)
 		{
 			if (((HealthProblem *) lfirst(cell))->verdict != severity)
 				continue;
 			verdict = Max(verdict, severity);
 			put_problem(fcinfo, verdict, lfirst(cell));
 		}
-	if (problems == NIL)
-		put_problem(fcinfo, HEALTHY, &(HealthProblem){HEALTHY, 0, "", "", ""});
+	if (health.problems == NIL)
+		put_problem(fcinfo, HEALTHY, &health.advice);
 	PG_RETURN_NULL();
 }
 

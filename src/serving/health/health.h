@@ -30,6 +30,7 @@ typedef struct HealthProblem
 typedef struct Health
 {
 	List *problems;
+	HealthProblem advice; /* shown if there are no problems; it does not change the verdict */
 	bool
 		is_current; /* this node has confirmed that its keys are current, and can read them without waiting */
 } Health;

@@ -4,16 +4,26 @@
 #include "postgres.h"
 
 #include "serving/health/logins.h"
+#include "store/shared/configuration_board.h"
 #include "store/shared/logins.h"
 
 #define foreach_member(node, evidence)                                                                       \
 	for (const NodeEvidence *node = (evidence)->nodes; node < (evidence)->nodes + (evidence)->n_nodes; node++)
 
+/* A node can get its vote before its vitals invite the test logins, which must not count as made meanwhile. */
+static bool is_about_to_accept(const NodeEvidence *node)
+{
+	return node->status->voter && !configuration_awaits_promotion(&node->details.configuration) &&
+		   (node->vitals & (VITAL_STREAMS | VITAL_CATCHES_UP | VITAL_ACCEPTS_PROBES | VITAL_STOPPING)) ==
+			   VITAL_STREAMS;
+}
+
 static struct login_result between(const NodeEvidence *from, const NodeEvidence *to)
 {
-	return from->status->voter && from->answers && to->answers
-			   ? logins_between(from->id, to->id)
-			   : (struct login_result){.outcome = LOGIN_EXEMPT};
+	if (!from->status->voter || !from->answers || !to->answers || from == to)
+		return (struct login_result){.outcome = LOGIN_EXEMPT};
+	return is_about_to_accept(to) ? (struct login_result){.outcome = LOGIN_PENDING}
+								  : logins_between(from->id, to->id);
 }
 
 bool health_awaits_logins(const Evidence *evidence)

@@ -1,8 +1,10 @@
 /*
- * physical_checks.c - the health checks of streaming, of the time of a failover, and of the WAL that nodes archive and retain.
+ * physical_checks.c - the health checks of streaming, of the time of a failover, of the WAL that nodes archive and retain, and of
+ * PostgreSQL's minor release.
  */
 #include "postgres.h"
 
+#include "access/twophase.h"
 #include "utils/builtins.h"
 
 #include "serving/health/physical_checks.h"
@@ -151,4 +153,39 @@ void check_slots(Checker *checker)
 				"Unless its consumer will return to that node, run SELECT pg_drop_replication_slot('%s') "
 				"there, as a superuser with the option paxoskv.relay=off.",
 				slot));
+}
+
+/* The bugs that failovers, switchovers and clones make likely, and that we do not guard against.  The most harmful come first. */
+static const struct
+{
+	int fixed_in[4]; /* the minor release of PostgreSQL 15 to 18, or 0 if that major never had the bug */
+	bool needs_prepared_transactions;
+	const char *effect;
+} known_bugs[] = {
+	{{0, 0, 0, 6}, false, "after a backend's crash, it can serve inconsistent data"},
+	{{9, 5, 1, 0},
+	 false,
+	 "a session that outlasts its promotion can undo a change of the catalogs, and so corrupt an index"},
+	{{8, 4, 0, 0}, true, "after a switchover, it can take a part of a prepared transaction for aborted"},
+	{{20, 16, 12, 7},
+	 true,
+	 "a crash can undo ROLLBACK PREPARED, or leave a file in pg_twophase that keeps it from starting"}};
+
+/* The cluster works as well as that release allows, so the verdict stays as it is. */
+void check_release(Checker *checker)
+{
+	const NodeEvidence *node = checker->node;
+	int major = (int) node->details.server_version / 10000;
+	int minor = (int) node->details.server_version % 10000;
+
+	if (major < 15 || major >= 15 + (int) lengthof(known_bugs[0].fixed_in))
+		return;
+	for (size_t i = 0; i < lengthof(known_bugs) && checker->health.advice.node_id == 0; i++)
+		if (minor < known_bugs[i].fixed_in[major - 15] &&
+			(max_prepared_xacts > 0 || !known_bugs[i].needs_prepared_transactions))
+			checker->health.advice = (HealthProblem){
+				HEALTHY, node->id, checker->check,
+				psprintf("Node %u runs PostgreSQL %d.%d, which has a bug that %d.%d fixes: %s.", node->id,
+						 major, minor, major, known_bugs[i].fixed_in[major - 15], known_bugs[i].effect),
+				"Install the latest minor release on all nodes, and run \"paxosctl restart\"."};
 }

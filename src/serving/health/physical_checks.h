@@ -13,6 +13,7 @@ extern void check_failover_time(Checker *checker);
 extern void check_archiving(Checker *checker);
 extern void check_retained_wal(Checker *checker);
 extern void check_slots(Checker *checker);
+extern void check_release(Checker *checker);
 
 /* Returns a relative clause about that node's replay. */
 extern const char *health_describe_backlog(uint32 node_id);

@@ -15,6 +15,8 @@ sub health_of
 {
 	my ($cluster, $id) = @_;
 	my $rows = $cluster->query($id, 'SET ROLE pg_monitor; SELECT * FROM paxos_health()', database => 'postgres');
+	# Whether there is this advice depends on the installed package.
+	$rows =~ s/^healthy\|\d+\|release\|.+\|.+\z/healthy||||/;
 	my ($verdict) = $rows =~ /^(degraded|unavailable)/;
 	die "malformed rows: $rows" if $verdict ? grep { !/^$verdict\|\d*\|\w+\|.+\|.+$/ } split /\n/, $rows : $rows ne 'healthy||||';
 	return $rows;
