@@ -492,6 +492,7 @@ static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_
 		if (*entry == NULL)
 			*entry = refuse_unknown_call;
 	WalReceiverFunctions = &functions;
+	SetConfigOption("wal_receiver_timeout", MEMBER_TIMEOUT, PGC_SIGHUP, PGC_S_OVERRIDE);
 	before_shmem_exit(detach, (Datum) 0);
 	SpinLockAcquire(&board->mutex);
 	board->procno = compat_my_procno();

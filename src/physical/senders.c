@@ -263,7 +263,7 @@ static void become_superuser(Port *port)
 	table_close(catalog, AccessShareLock);
 }
 
-/* The database's owner need not be a superuser, and its settings must not keep a node from rejoining. */
+/* No setting may keep a node from streaming or rejoining, least of all one of the database's owner, who need not be a superuser. */
 static void override_settings(void)
 {
 	static const WorkerSetting settings[] = {{"role", "none"},
@@ -273,6 +273,9 @@ static void override_settings(void)
 											 {"statement_timeout", "0"},
 											 {"transaction_timeout", "0"},
 											 {"lock_timeout", "0"},
+											 {"tcp_user_timeout", "0"},
+											 {"wal_sender_timeout", MEMBER_TIMEOUT},
+											 {"client_min_messages", "warning"},
 											 {"local_preload_libraries", ""},
 											 {"paxoskv.standby_reads", "off"}};
 

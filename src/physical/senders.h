@@ -10,6 +10,9 @@
 #include "serving/relay/link.h"
 #include "store/client/port.h"
 
+/* PostgreSQL's default for both ends of a stream.  A short timeout could break all streams, and the steward notices a lost one sooner anyway. */
+#define MEMBER_TIMEOUT "60s"
+
 /* ---- On the node that logs in */
 
 /* "reach" is the position from which this node wants to stream, or NULL for a copy.  The caller reads the greeting. */
