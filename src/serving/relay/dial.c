@@ -34,6 +34,7 @@ typedef struct Dial
 	const char *database; /* NULL for the client's, or else paxoskv.database */
 	List *options;        /* of the startup packet: names and values */
 	bool greets_client;   /* otherwise there is none, or it has been greeted before */
+	bool needs_tls;       /* because the client's connection has it */
 	bool is_rejected;     /* by the primary's pg_hba.conf */
 	char type;            /* of the last message received */
 	StringInfoData message;
@@ -216,6 +217,12 @@ static bool answer_request(Dial *dial)
 /* Succeeds when the primary begins the exchange of proof.c. */
 static bool pass_hba(Dial *dial)
 {
+	if (dial->needs_tls && dial->link->ssl == NULL)
+	{
+		dial->link->hint = "Set ssl = on on all nodes.";
+		return link_fail(dial->link,
+						 "The client's connection uses TLS, but the primary does not offer that.");
+	}
 	if (!send_startup_packet(dial->link, dial->database, dial->options))
 		return false;
 	while (receive(dial))
@@ -397,7 +404,7 @@ static bool connect_to_host(Link *link, const char *address)
 	return false;
 }
 
-/* Like libpq's sslmode=prefer, this falls back to plaintext if pg_hba.conf admits only that. */
+/* Like libpq's sslmode=prefer, this falls back to plaintext if pg_hba.conf admits only that, and the client uses plaintext too. */
 static bool get_admitted(Dial *dial)
 {
 	Link *link = dial->link;
@@ -412,7 +419,7 @@ static bool get_admitted(Dial *dial)
 	rejection = link->failure;
 	hint = hba_hint(link);
 	paxoskv_settings_tls(&tls);
-	if (link->ssl != NULL && tls.mode != TLS_REQUIRE)
+	if (link->ssl != NULL && tls.mode != TLS_REQUIRE && !dial->needs_tls)
 	{
 		link_close(link);
 		dial->is_rejected = false;
@@ -432,7 +439,8 @@ bool dial_primary(Link *link, const TermView *view, const Claim *claim)
 	Dial dial = {.link = link,
 				 .view = view,
 				 .options = MyProcPort != NULL ? MyProcPort->guc_options : NIL,
-				 .greets_client = MyProcPort != NULL && !claim->resumes};
+				 .greets_client = MyProcPort != NULL && !claim->resumes,
+				 .needs_tls = MyProcPort != NULL && port_ssl(MyProcPort) != NULL};
 
 	link->socket = PGINVALID_SOCKET;
 	if (get_admitted(&dial) && prove(&dial, claim) && receive_greeting(&dial))

@@ -173,6 +173,12 @@ like(login(), qr/a proxy has intercepted the TLS session/, 'a proxy that termina
 stop_listener($proxy);
 $cluster->set_hba(1, 'hostnossl all all 127.0.0.1/32 trust');
 is(is_encrypted(), 'f', "plaintext if the primary's pg_hba.conf admits nothing else");
+$cluster->configure(2, 'ssl = on');
+like($cluster->login(2, 'user=app sslmode=require'), qr/no pg_hba.conf entry .* SSL encryption/, '... but not for a client that uses TLS');
+$cluster->configure(1, 'ssl = off');
+like($cluster->login(2, 'user=app sslmode=require'), qr/uses TLS, but the primary does not offer that/, '... nor if the primary declines TLS');
+$cluster->configure(1, 'ssl = on');
+$cluster->configure(2, 'ssl = off');
 
 for my $mode (qw(prefer require))
 {
