@@ -163,6 +163,15 @@ static void warn_about_unlogged_tables(struct setup *setup)
 	local_use_database(setup, current);
 }
 
+static void warn_about_synchronous_standbys(struct setup *setup)
+{
+	if (sql_is_true(&setup->local, "SELECT bool_or(sync_state <> 'async') FROM pg_stat_replication"))
+		complain(
+			"WARNING:  commits will no longer wait for this server's synchronous standbys\n"
+			"HINT:  Until a second node has joined, new commits are only on this server's disk. Join the "
+			"standbys one at a time.");
+}
+
 static void check_mode(struct setup *setup, bool has_extension)
 {
 	if (has_extension && is_physical(setup) && !local_runs_physical_mode(setup))
@@ -290,6 +299,8 @@ static enum exit_status init(struct setup *setup)
 		warn_about_old_credentials(setup);
 	if (node.is_physical)
 		warn_about_superusers(setup);
+	if (node.is_physical)
+		warn_about_synchronous_standbys(setup);
 	if (node.is_physical && !local_is_standby(setup))
 		warn_about_unlogged_tables(setup);
 	network_check_own(setup, node.address);
