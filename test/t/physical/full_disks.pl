@@ -121,6 +121,23 @@ subtest 'an outage of the archive' => sub {
 	comes_to_be_healthy($cluster, 2, '... and the cluster recovers by itself');
 };
 
+subtest 'a standby that summarizes WAL' => sub {
+	plan skip_all => 'PostgreSQL 17 has introduced that' if $cluster->node(1)->pg_version < 17;
+	my $primary = $cluster->settle;
+	my ($full) = $cluster->standbys;
+	$cluster->query($full, 'ALTER SYSTEM SET summarize_wal = on; SELECT pg_reload_conf()');
+	$cluster->change('INSERT INTO t VALUES (3); SELECT pg_switch_wal(); CREATE TABLE narrow ()');
+	$cluster->expect($full, 'crash', like => qr/exit code 1|No space left/);
+	leave_free($full, 2);
+	$cluster->query($primary, "CREATE TABLE wide WITH (fillfactor = 10) AS SELECT repeat('x', 700) FROM generate_series(1, 1000)");
+	comes_to_report($cluster, $primary, "degraded $full standby .*cannot recover, because its disk is full", 'suspends its recovery');
+	$cluster->query($primary, 'SELECT pg_sleep(1)');
+	is(count_in_log($full, qr/no WAL found on timeline/), 0, '... and its WAL keeper goes on');
+	unlink "$disks{$full}/filler";
+	$cluster->change('DROP TABLE wide, narrow');
+	$cluster->query($full, 'ALTER SYSTEM RESET summarize_wal; SELECT pg_reload_conf()');
+};
+
 subtest 'a standby whose disk has no space at all' => sub {
 	my $primary = $cluster->settle;
 	my ($full) = $cluster->standbys;
