@@ -159,9 +159,9 @@ enum job_state archiving_download(const struct control *control, uint32 node_id,
 		List *rows;
 		ListCell *cell;
 
-		if (!tunnel_query_member(
-				control, node_id,
-				psprintf(query, name, ROW_BYTES, offset, offset + QUERY_BYTES - 1, ROW_BYTES), &rows) ||
+		if (tunnel_query_member(control, node_id, NULL,
+								psprintf(query, name, ROW_BYTES, offset, offset + QUERY_BYTES - 1, ROW_BYTES),
+								&rows) != NULL ||
 			rows == NIL)
 			return JOB_PENDING;
 		foreach (cell, rows)

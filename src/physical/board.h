@@ -31,6 +31,9 @@
  *	 local_wal.c		finds a former primary's recovery point
  *	 node_file.c		what a node remembers about its own data
  *	 rejoin.c			replaces the data directory with a clone
+ *	 copy_checker.c		compares this node's data with that of the others, and keeps the verdict
+ *	 comparison.c		finds the files, pages and prepared transactions that this node lacks
+ *	 initial_sizes.c	notes the sizes of the files before recovery can change them
  *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
  *	 tablespaces.c		keeps the links in pg_tblspc in line with the cluster's tablespaces
  *	 database_copies.c	keeps replay from copying a database whose source may have changed
@@ -118,6 +121,15 @@ typedef struct SendersBoard
 	uint64 earlier_quorum_lsn; /* of the voters that are no longer counted; protected by SyncRepLock */
 } SendersBoard;
 
+/* See copy_checker.c, whose worker writes all of this.  A sender sets is_wanted. */
+typedef struct CopyBoard
+{
+	pg_atomic_uint32 is_incomplete;
+	pg_atomic_uint32 is_unchecked;
+	pg_atomic_uint32 is_wanted;      /* a clone is waiting for a comparison */
+	pg_atomic_uint64 fresh_until_ms; /* until then, a clone need not */
+} CopyBoard;
+
 typedef struct PhysicalBoard
 {
 	uint64 life; /* constant */
@@ -166,6 +178,7 @@ typedef struct PhysicalBoard
 	ReceiverBoard receiver;
 	SendersBoard senders;
 	FreshnessBoard freshness;
+	CopyBoard copy;
 } PhysicalBoard;
 
 extern PhysicalBoard *physical_board;

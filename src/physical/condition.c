@@ -245,6 +245,9 @@ WalMember condition_of_member(uint32 node_id, uint32 vitals)
 		.state = state_of(control, place, vitals),
 		.votes = ((control->voters.places & control->next_voters.places) >> place & 1) != 0 &&
 				 !term_node_is_unwanted(node_id),
+		.is_incomplete = (node->report.flags & REPORT_IS_INCOMPLETE) != 0,
+		.has_checksums = (node->report.flags & REPORT_HAS_CHECKSUMS) != 0 && node->report.system_id != 0,
+		.lacks_checksums = (node->report.flags & REPORT_LACKS_CHECKSUMS) != 0 && node->report.system_id != 0,
 		.has_position = end != 0 && node->floor.lsn != 0 && node->report.keep_lsn != 0,
 		.lag_bytes =
 			end - Min(end, node->report.position.lsn != 0 ? node->report.position.lsn : node->floor.lsn),

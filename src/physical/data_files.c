@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "access/transam.h"
 #include "access/xlog_internal.h"
 #include "catalog/storage_xlog.h"
 #include "storage/bufmgr.h"
@@ -17,9 +18,11 @@
 
 #include "pg_compat.h"
 #include "physical/data_files.h"
+#include "physical/local_wal.h"
 #include "physical/node_file.h"
 
 #define DIGITS "0123456789"
+#define PREPARED_DIRECTORY "pg_twophase"
 
 /* ---------------------------------------------------------------- any file */
 
@@ -220,4 +223,34 @@ void data_files_wrap_redo(void)
 {
 	next_redo = RmgrTable[RM_SMGR_ID].rm_redo;
 	RmgrTable[RM_SMGR_ID].rm_redo = redo_storage;
+}
+
+static void (*next_startup)(void);
+
+/*
+ * U33: a backup or an unfinished restartpoint can have the file of a transaction that began after the checkpoint at which recovery starts.
+ * PostgreSQL ignores such a file, and means to remove it, but versions 17 and 18 look for it in the wrong epoch.  Replay then finds the file,
+ * and skips the PREPARE record, so the transaction is lost.
+ */
+static void remove_future_prepared(void)
+{
+	TransactionId next = XidFromFullTransactionId(local_wal_control_file()->checkPointCopy.nextXid);
+	ListCell *cell;
+
+	foreach (cell, file_names_in(PREPARED_DIRECTORY))
+	{
+		char *end;
+		TransactionId xid = (TransactionId) strtou64(lfirst(cell), &end, 16);
+
+		if (*end == '\0' && TransactionIdFollowsOrEquals(xid, next))
+			(void) durable_unlink(file_join(PREPARED_DIRECTORY, lfirst(cell)), FATAL);
+	}
+	if (next_startup != NULL)
+		next_startup();
+}
+
+void data_files_guard_prepared(void)
+{
+	next_startup = RmgrTable[RM_SMGR_ID].rm_startup;
+	RmgrTable[RM_SMGR_ID].rm_startup = remove_future_prepared;
 }

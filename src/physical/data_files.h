@@ -44,5 +44,7 @@ extern void data_files_unstage(const char *from, const char *to);
 
 /* In the postmaster: makes replay start each new relation with empty files. */
 extern void data_files_wrap_redo(void);
+/* Likewise, also for a restore: keeps recovery from skipping the record of a prepared transaction. */
+extern void data_files_guard_prepared(void);
 
 #endif /* PAXOSKV_PHYSICAL_DATA_FILES_H */

@@ -10,6 +10,7 @@
 #include "physical/board.h"
 #include "physical/commit.h"
 #include "physical/condition.h"
+#include "physical/copy_checker.h"
 #include "physical/data_files.h"
 #include "physical/database_copies.h"
 #include "physical/engine.h"
@@ -70,6 +71,7 @@ static void start_server(void)
 	physical_wrap_redo();
 	tablespaces_wrap_redo();
 	data_files_wrap_redo();
+	data_files_guard_prepared();
 	database_copies_wrap_redo();
 	replay_locks_wrap_redo();
 	physical_watch_builtins();
@@ -84,6 +86,7 @@ static Size shmem_size(void)
 static void shmem_attach(void)
 {
 	physical_board_attach();
+	copy_checker_attach();
 	reserve_attach();
 	postmaster_start_as_standby();
 }
@@ -91,8 +94,10 @@ static void shmem_attach(void)
 static void login_passed(const char *role)
 {
 	replies_install();
-	if (am_walsender && strcmp(role, RELAY_ROLE) != 0)
-		reserve_admit_outsider();
+	if (!am_walsender || strcmp(role, RELAY_ROLE) == 0)
+		return;
+	copy_refuse_if_incomplete();
+	reserve_admit_outsider();
 }
 
 static void login_failed(const char *role)

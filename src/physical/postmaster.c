@@ -29,7 +29,9 @@
 #include "utils/timestamp.h"
 
 #include "base/physical_files.h"
+#include "physical/data_files.h"
 #include "physical/disk_space.h"
+#include "physical/initial_sizes.h"
 #include "physical/local_wal.h"
 #include "physical/member_guard.h"
 #include "physical/node_file.h"
@@ -37,6 +39,7 @@
 #include "physical/rejoin.h"
 #include "physical/repository.h"
 #include "physical/reserve.h"
+#include "physical/tablespaces.h"
 #include "physical/timelines.h"
 #include "physical/tunnel.h"
 #include "store/shared/clock.h"
@@ -81,6 +84,7 @@ static int n_lives = 0;
 static Failures failures;
 static Hold hold = HOLD_NONE;
 static uint64 held_ms;
+static char missing_directory[MAXPGPATH];
 
 /* ---------------------------------------------------------------- noticing the postmaster's death */
 
@@ -211,6 +215,8 @@ static bool has_just_cloned(void)
 /* The space may be taken by files that a clone would not have, such as the WAL of an abandoned slot. */
 Hold postmaster_hold(void)
 {
+	if (hold == HOLD_FOR_TABLESPACE && access(REPLACE_SIGNAL_FILE, F_OK) == 0)
+		return HOLD_FOR_CLONE;
 	return hold == HOLD_FOR_SPACE && boot_clock_ms() > held_ms + HOLD_MS && !has_just_cloned()
 			   ? HOLD_FOR_CLONE
 			   : hold;
@@ -219,6 +225,8 @@ Hold postmaster_hold(void)
 /* Unless the disk is still full, the operator may have removed the cause. */
 bool postmaster_should_end_hold(void)
 {
+	if (hold == HOLD_FOR_TABLESPACE)
+		return access(missing_directory, F_OK) == 0;
 	return hold != HOLD_NONE && (hold == HOLD_FOR_SPACE || boot_clock_ms() > held_ms + HOLD_MS) &&
 		   !disk_is_full(2);
 }
@@ -227,6 +235,11 @@ const char *postmaster_explain_hold(void)
 {
 	if (hold == HOLD_FOR_SPACE)
 		return "This node cannot recover, because its disk is full. Free some space, or enlarge it.";
+	if (hold == HOLD_FOR_TABLESPACE)
+		return psprintf("The directory \"%s\" of a tablespace is missing. Mount its volume. If that is lost, "
+						"create the file \"" REPLACE_SIGNAL_FILE
+						"\" in the data directory to clone the primary.",
+						missing_directory);
 	if (hold == HOLD_FOR_OPERATOR)
 		return "This node's recovery keeps failing, although it has been cloned. Remove the cause that its "
 			   "server log names.";
@@ -234,21 +247,41 @@ const char *postmaster_explain_hold(void)
 		   "server log.";
 }
 
-/*
- * U39: another attempt would fail in the same way, and too fast for the workers to do anything.  So this start holds recovery back, in the
- * command that a standby runs before it reads any WAL.  The node then takes part in the log, and can report the problem or stage a clone.
- */
+/* The node takes part in the log meanwhile, and can report the problem or stage a clone.  A standby runs this command before it reads any WAL. */
+static void hold_recovery(Hold reason)
+{
+	hold = reason;
+	held_ms = boot_clock_ms();
+	SetConfigOption("restore_command", "exec sleep 2147483647", PGC_POSTMASTER, PGC_S_OVERRIDE);
+	ereport(LOG,
+			(errmsg("paxoskv is suspending recovery"), errdetail_internal("%s", postmaster_explain_hold())));
+}
+
+/* U39: another attempt would fail in the same way, and too fast for the workers to do anything. */
 static void hold_recovery_if_it_fails(void)
 {
 	if (failures.count < FAILURES_MAX)
 		return;
 	/* After a hold, recovery gets one more attempt. */
 	failures.count = FAILURES_MAX - 1;
-	hold = failures.lacked_space ? HOLD_FOR_SPACE : has_just_cloned() ? HOLD_FOR_OPERATOR : HOLD_FOR_CLONE;
-	held_ms = boot_clock_ms();
-	SetConfigOption("restore_command", "exec sleep 2147483647", PGC_POSTMASTER, PGC_S_OVERRIDE);
-	ereport(LOG, (errmsg("paxoskv is suspending recovery, because it has failed repeatedly"),
-				  errdetail_internal("%s", postmaster_explain_hold())));
+	hold_recovery(failures.lacked_space ? HOLD_FOR_SPACE
+				  : has_just_cloned()   ? HOLD_FOR_OPERATOR
+										: HOLD_FOR_CLONE);
+}
+
+/*
+ * U47: replay or a clone would fill the empty mount point, and once the volume is mounted over that, the node would have old files at a
+ * new position.  So only the operator can tell what to do.
+ */
+static void hold_recovery_for_tablespace(void)
+{
+	const char *path;
+
+	if (!has_had_wal() || node_file->is_disowned || file_exists(BACKUP_LABEL_FILE) ||
+		(path = tablespaces_find_missing()) == NULL)
+		return;
+	strlcpy(missing_directory, path, sizeof(missing_directory));
+	hold_recovery(HOLD_FOR_TABLESPACE);
 }
 
 void postmaster_restart(int signal_number)
@@ -435,6 +468,7 @@ bool postmaster_runs_restored_data(void)
 	prepare_restarts();
 	next_redo = RmgrTable[RM_XLOG_ID].rm_redo;
 	RmgrTable[RM_XLOG_ID].rm_redo = redo_while_restoring;
+	data_files_guard_prepared();
 	ereport(LOG, (errmsg("paxoskv is inactive, because this server was restored from a backup"),
 				  errdetail("The server accepts only local connections, and archives no WAL."),
 				  errhint("To make it a new cluster, run \"paxosctl init --physical\". To keep it as a plain "
@@ -475,7 +509,12 @@ void postmaster_start(void)
 	override_settings();
 	prepare_restarts();
 	restarts->has_run = getenv(RESTARTED) != NULL;
-	hold_recovery_if_it_fails();
+	hold_recovery_for_tablespace();
+	if (hold == HOLD_NONE)
+		hold_recovery_if_it_fails();
+	/* U46: nobody can have touched the files while the server restarted itself. */
+	if (!restarts->has_run || file_exists(BACKUP_LABEL_FILE))
+		initial_sizes_save();
 }
 
 /* M41: a relay tells a backend's crash from the loss of the server by whether its port is still open.  It closes just after this. */

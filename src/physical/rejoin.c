@@ -21,8 +21,10 @@
 
 #include "pg_compat.h"
 #include "physical/board.h"
+#include "physical/copy_checker.h"
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
+#include "physical/initial_sizes.h"
 #include "physical/node_file.h"
 #include "base/shared_files.h"
 #include "physical/rejoin.h"
@@ -126,6 +128,8 @@ static void remove_data(void)
 		data_files_remove(shared_directories[i].path);
 	file_remove_tree(BACKUP_LABEL_FILE);
 	file_remove_tree(TABLESPACE_MAP);
+	file_remove_tree(INCOMPLETE_FILE);
+	initial_sizes_forget();
 }
 
 static void unstage_tablespace(const char *path)

@@ -88,6 +88,7 @@ static const char *check_backup(const struct control *control, struct wal_positi
 	bool is_intact = false;
 	uint32 high;
 	uint32 low;
+	List *checksums;
 
 	if (label != NULL && file_exists(STAGE "/" XLOG_CONTROL_FILE) &&
 		fscanf(label, "START WAL LOCATION: %X/%X (file %08X", &high, &low, &start->timeline) == 3)
@@ -96,6 +97,11 @@ static const char *check_backup(const struct control *control, struct wal_positi
 		(void) FreeFile(label);
 	if (file == NULL || !is_intact || file->system_identifier != control->system_id)
 		return "The backup is not an online backup of this cluster.";
+	/* pg_checksums writes no WAL. */
+	if (!tunnel_query(control, "SELECT data_page_checksum_version FROM pg_control_init()", &checksums))
+		return "The primary has not answered.";
+	if (strtoul(linitial(checksums), NULL, 10) != file->data_checksum_version)
+		return "Only one of the backup and the primary has data checksums.";
 	start->lsn = (uint64) high << 32 | low;
 	/* A new node still runs on data of its own. */
 	wal_segment_size = (int) file->xlog_seg_size;

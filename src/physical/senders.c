@@ -25,6 +25,7 @@
 
 #include "pg_compat.h"
 #include "physical/board.h"
+#include "physical/copy_checker.h"
 #include "physical/reserve.h"
 #include "physical/senders.h"
 #include "physical/tablespaces.h"
@@ -151,8 +152,11 @@ char senders_read_reply(Link *link, Reply *reply)
 	char type;
 
 	while (link_receive(link, &type, &body) && senders_take_message(link, type, &body, reply))
+	{
+		pfree(body.data);
 		if (type == REPLY_READY_FOR_QUERY)
 			return type;
+	}
 	return 0;
 }
 
@@ -304,9 +308,8 @@ static void check_request(uint32 node_id, const char *request)
 		ereport(FATAL,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid request from node %u", node_id)));
 	reach.lsn = lsn;
-	/* U26: the primary may ask a standby for WAL that the archive lacks. */
-	is_from_primary = !am_walsender && is_primary_of(node_id, term);
-	while (!is_from_primary && RecoveryInProgress())
+	/* U26: the primary may ask a standby for WAL that the archive lacks, or compare their files (U46). */
+	while (!(is_from_primary = !am_walsender && is_primary_of(node_id, term)) && RecoveryInProgress())
 		pause_or_refuse(term, deadline);
 	/* F1: a server that has been replaced may still be running under the same node ID. */
 	if ((!is_from_primary && GetWALInsertionTimeLine() != term) ||
@@ -319,7 +322,13 @@ static void check_request(uint32 node_id, const char *request)
 			pause_or_refuse(term, deadline);
 	}
 	else if (am_walsender)
+	{
+		/* U47: the clone may replace the only other copy of what this node has lost since its last comparison. */
+		while (!copy_is_freshly_checked())
+			pause_or_refuse(term, deadline);
+		copy_refuse_if_incomplete();
 		reserve_admit_clone(node_id);
+	}
 }
 
 /* U34: a test login skips only what depends on this node being the primary. */

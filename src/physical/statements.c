@@ -25,6 +25,7 @@
 
 #include "physical/board.h"
 #include "physical/commit.h"
+#include "physical/copy_checker.h"
 #include "physical/database_copies.h"
 #include "physical/disk_space.h"
 #include "physical/postmaster.h"
@@ -55,6 +56,8 @@ static bool is_subject_to_gate(void)
 
 static bool may_serve(void)
 {
+	if (pg_atomic_read_u32(&physical_board->copy.is_incomplete) != 0)
+		return false;
 	return RecoveryInProgress() ? pg_atomic_read_u32(&physical_board->may_read) != 0
 								: primary_active_term() != 0;
 }
@@ -93,13 +96,20 @@ static pg_noinline void await_term(const PlannedStmt *plan)
 			ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
 							errmsg("terminating connection because this node is no longer the primary"),
 							errhint("Reconnect, and repeat the transaction.")));
-		if (request_time_left(deadline) == 0)
+		/* A primary is about to hand over, and its sessions can then move. */
+		if (copy_is_incomplete() && (RecoveryInProgress() || request_time_left(deadline) == 0))
 			ereport(ERROR,
 					(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-					 errmsg("node %d cannot tell whether its data is the cluster's", paxoskv_node_id),
-					 errdetail("It has not reached a primary or a majority within paxoskv.commit_timeout. "
-							   "Nothing was changed."),
-					 errhint("Connect to another node, or see paxos_status() on this one.")));
+					 errmsg("node %d lacks data that another node has", paxoskv_node_id),
+					 errdetail("It runs no queries until it has cloned a primary. Nothing was changed."),
+					 errhint("Connect to another node, and see paxos_health().")));
+		if (request_time_left(deadline) == 0)
+			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+							errmsg("node %d cannot tell whether its data is the cluster's", paxoskv_node_id),
+							errdetail("It has not reached a primary or a majority, or has not caught up "
+									  "since it started, within paxoskv.commit_timeout. "
+									  "Nothing was changed."),
+							errhint("Connect to another node, or see paxos_status() on this one.")));
 		term_sleep(POLL_MS);
 	}
 }

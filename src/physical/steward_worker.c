@@ -23,6 +23,7 @@
 #include "physical/access.h"
 #include "physical/archiving.h"
 #include "physical/board.h"
+#include "physical/copy_checker.h"
 #include "physical/disk_space.h"
 #include "physical/local_wal.h"
 #include "physical/member_guard.h"
@@ -63,9 +64,9 @@ typedef struct StewardWorker
 	struct steward_facts facts;
 	struct wal_stock stock;
 	uint64 reminded_ms;
-	uint64 stuck_ms;       /* see help_past_fork() */
-	uint64 stopping_ms;    /* since when the server has been shutting down, or 0 */
-	const char *explained; /* the last obstacle that was logged */
+	uint64 stuck_ms;     /* see help_past_fork() */
+	uint64 stopping_ms;  /* since when the server has been shutting down, or 0 */
+	char explained[256]; /* the last obstacle that was logged */
 
 	pid_t clone_job; /* positive while one is running */
 	enum job_state clone;
@@ -212,9 +213,13 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 		.live = physical_live_places(control),
 		.is_unfit = pg_atomic_read_u32(&physical_board->is_disk_full) != 0 ||
 					(RecoveryInProgress() ? storage_is_failing() : storage_demands_handover()),
+		.is_incomplete = copy_is_incomplete(),
+		.is_unchecked = copy_is_unchecked() && control->voters.size > 1,
+		.checksums = DataChecksumsEnabled() ? REPORT_HAS_CHECKSUMS : REPORT_LACKS_CHECKSUMS,
 		.is_stopping = worker->stopping_ms != 0,
 		.is_in_recovery = RecoveryInProgress(),
 		.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
+	facts->is_unfit |= facts->is_incomplete;
 	facts->inaccessible = access_inaccessible_places(control, facts->live);
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	facts->has_quorum = paxos_shared->status.quorum;
@@ -255,15 +260,25 @@ static void clear_way(void)
 		restart(SIGQUIT, "because a process that cannot be terminated is blocking its replay");
 }
 
+static const char *explain_clone(const StewardWorker *worker)
+{
+	if (postmaster_hold() != HOLD_NONE)
+		return "This node cannot recover.";
+	if (steward_is_foreign(&worker->steward.stock, worker->facts.control))
+		return "This node does not have the cluster's data.";
+	if (steward_has_lost_wal(&worker->steward, &worker->facts))
+		return "This node has lost WAL that it once had.";
+	if (worker->facts.is_incomplete)
+		return "This node lacks data that another node has.";
+	return worker->facts.verdict == VERDICT_TOO_OLD
+			   ? "The primary no longer has the WAL that this node needs."
+			   : "This node has WAL that the primary lacks.";
+}
+
 static void start_clone(StewardWorker *worker)
 {
 	const struct control *control = worker->facts.control;
-	const char *reason =
-		postmaster_hold() != HOLD_NONE                        ? "This node's recovery keeps failing."
-		: steward_is_foreign(&worker->steward.stock, control) ? "This node does not have the cluster's data."
-		: steward_has_lost_wal(&worker->steward, &worker->facts) ? "This node has lost WAL that it once had."
-		: worker->facts.verdict == VERDICT_TOO_OLD ? "The primary no longer has the WAL that this node needs."
-												   : "This node has WAL that the primary lacks.";
+	const char *reason = explain_clone(worker);
 
 	ereport(LOG, (errmsg("paxoskv is cloning the primary, node %u", control->primary_id),
 				  errdetail_internal("%s", reason)));
@@ -338,6 +353,7 @@ static void end_term(const StewardWorker *worker)
 						 worker->steward.transfer_slot != 0         ? "a transfer was requested"
 						 : worker->steward.state == STEWARD_DEPOSED ? "another node has taken over"
 						 : worker->facts.is_stopping                ? "the server is shutting down"
+						 : worker->facts.is_incomplete              ? "it lacks data that another node has"
 						 : worker->facts.is_unfit                   ? "its disk is full or failing"
 												  : "its standbys do not receive its WAL")));
 	primary_end_term();
@@ -468,10 +484,15 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 	if (primary < 0 || !has_joined)
 		return;
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, Max(worker->steward.renewal_ms, heard_ms));
-	if (worker->facts.is_in_recovery)
+	/* U46: a standby can relay sessions before it has compared its data. */
+	if (worker->facts.is_in_recovery && !copy_is_unchecked())
 		pg_atomic_write_u32(&physical_board->may_read, 1);
-	else if (pg_atomic_read_u64(&primary_board->active_term) == 0)
+	else if (!worker->facts.is_in_recovery && pg_atomic_read_u64(&primary_board->active_term) == 0)
+	{
+		if (worker->facts.is_unchecked)
+			return;
 		(void) term_activate(control->term);
+	}
 	strlcpy(view.address, control->nodes[primary].report.address, sizeof(view.address));
 	if (primary_read_view().alive != view.alive)
 		primary_publish_view(&view);
@@ -501,11 +522,11 @@ static void explain_wait(StewardWorker *worker)
 {
 	const char *obstacle = worker->steward.state == STEWARD_FENCED ? find_obstacle(worker) : NULL;
 
-	if (obstacle == NULL || obstacle == worker->explained)
+	if (obstacle == NULL || strncmp(obstacle, worker->explained, sizeof(worker->explained) - 1) == 0)
 		return;
 	ereport(LOG, (errmsg("paxoskv cannot use this node's data yet"), errdetail_internal("%s", obstacle)));
 	physical_set_trouble(obstacle);
-	worker->explained = obstacle;
+	strlcpy(worker->explained, obstacle, sizeof(worker->explained));
 }
 
 /* ---------------------------------------------------------------- main loop */

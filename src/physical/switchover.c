@@ -122,7 +122,8 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 			best = node_id;
 	}
 	/* U35: unlike a resignation, a transfer ensures that the node which the others can follow wins. */
-	if (term_node_is_unwanted(facts->node_id) || access_is_primary_closed(control, facts->live, best))
+	if (term_node_is_unwanted(facts->node_id) || facts->is_incomplete ||
+		access_is_primary_closed(control, facts->live, best))
 		return (struct control_transfer){best, CAUSE_LEAVING};
 	/* U36: a damaged standby does not count as ready, so the primary would not resign.  It can follow the successor all the same. */
 	if (facts->is_unfit && storage_is_only_damaged() &&
@@ -257,7 +258,8 @@ static bool ask_successor(struct control *control, uint32 node_id)
 	List *none;
 	bool serves;
 
-	while (!(serves = tunnel_query_member(control, node_id, "COPY (SELECT WHERE false) TO STDOUT", &none)) &&
+	while (!(serves = tunnel_query_member(control, node_id, NULL, "COPY (SELECT WHERE false) TO STDOUT",
+										  &none) == NULL) &&
 		   request_time_left(deadline) > 0)
 		term_sleep(20 * POLL_MS);
 	/* The statistics have been saved, so this session's are lost.  Only PostgreSQL's assertions would mind that, by this flag. */

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "access/timeline.h"
 #include "access/transam.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
@@ -16,7 +17,9 @@
 #include "access/xlogrecovery.h"
 #include "catalog/pg_tablespace.h"
 #include "commands/tablespace.h"
+#include "common/controldata_utils.h"
 #include "common/relpath.h"
+#include "miscadmin.h"
 #include "postmaster/startup.h"
 #include "storage/fd.h"
 #include "storage/latch.h"
@@ -27,6 +30,7 @@
 #include "pg_compat.h"
 #include "physical/board.h"
 #include "physical/data_files.h"
+#include "physical/local_wal.h"
 #include "physical/tablespaces.h"
 #include "store/shared/settings.h"
 
@@ -60,6 +64,40 @@ char *tablespace_locate(Oid tablespace, const char *path)
 	char *location = file_link_target(psprintf(TABLESPACES "/%u", tablespace));
 
 	return location != NULL ? location : is_taken(path) ? NULL : pstrdup(path);
+}
+
+/* ---------------------------------------------------------------- before recovery */
+
+/* Whether recovery will meet a record that creates or drops the tablespace.  Both kinds begin with its OID. */
+static bool is_in_flux(Oid tablespace)
+{
+	bool is_intact;
+	const CheckPoint *checkpoint = &get_controlfile(DataDir, &is_intact)->checkPointCopy;
+	XLogReaderState *reader = local_wal_begin_reading(
+		readTimeLineHistory(findNewestTimeLine(checkpoint->ThisTimeLineID)), checkpoint->redo);
+	bool is_found = false;
+	char *error;
+
+	while (!is_found && XLogReadRecord(reader, &error) != NULL)
+		is_found =
+			XLogRecGetRmid(reader) == RM_TBLSPC_ID && *(const Oid *) XLogRecGetData(reader) == tablespace;
+	XLogReaderFree(reader);
+	return is_found;
+}
+
+char *tablespaces_find_missing(void)
+{
+	ListCell *cell;
+
+	foreach (cell, file_names_in(TABLESPACES))
+	{
+		char *path = psprintf(TABLESPACES "/%s/" TABLESPACE_VERSION_DIRECTORY, (char *) lfirst(cell));
+
+		if (data_files_is_relation(lfirst(cell)) && access(path, F_OK) != 0 &&
+			!is_in_flux(atooid(lfirst(cell))))
+			return path;
+	}
+	return NULL;
 }
 
 /* ---------------------------------------------------------------- on the primary */

@@ -17,6 +17,7 @@
 #include "libpq/pqcomm.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
@@ -25,6 +26,7 @@
 #include "pg_compat.h"
 #include "physical/senders.h"
 #include "physical/tunnel.h"
+#include "serving/term/term.h"
 #include "store/client/replies.h"
 #include "store/shared/restart.h"
 
@@ -147,13 +149,20 @@ static bool is_source_alive(void)
 	return is_alive;
 }
 
+/* Unlike a job, a worker has to obey signals, and can tell when the other node is gone. */
 static bool await(Link *link)
 {
 	struct pollfd socket = {link->socket, link->awaited == WL_SOCKET_READABLE ? POLLIN : POLLOUT, 0};
+	bool is_worker = MyBgworkerEntry != NULL && MyProc != NULL;
 
-	while (poll(&socket, 1, SILENCE_TIMEOUT_MS) == 0)
-		if (!is_source_alive())
+	for (int n_polls = 1; poll(&socket, 1, POLL_MS) <= 0; n_polls++)
+	{
+		if (is_worker)
+			CHECK_FOR_INTERRUPTS();
+		if ((is_worker && !term_node_is_live(link->live_node)) ||
+			(n_polls % (SILENCE_TIMEOUT_MS / POLL_MS) == 0 && !is_source_alive()))
 			return link_fail(link, "That node did not answer.");
+	}
 	return true;
 }
 
@@ -168,13 +177,13 @@ static bool report_failure(const struct control *control, const Link *link)
 
 static bool log_in(const struct control *control, Link *link, bool is_replication)
 {
-	*link = (Link){.await = await};
+	*link = (Link){.live_node = control->primary_id, .await = await};
 	source = NULL;
 	return senders_dial(link, control, NULL, database, is_replication);
 }
 
 /* Any database will do for a copy.  A session in template1 holds up CREATE DATABASE, so that comes last. */
-static bool open_session(const struct control *control, Link *link)
+static bool open_session(const struct control *control, Link *link, const char *name)
 {
 	static const char *const databases[] = {NULL, "postgres", "template1"};
 
@@ -182,24 +191,25 @@ static bool open_session(const struct control *control, Link *link)
 	{
 		Reply reply = {0};
 
-		database = databases[i];
+		database = name != NULL ? name : databases[i];
 		if (!log_in(control, link, false))
 			break;
 		if (senders_read_reply(link, &reply) == REPLY_READY_FOR_QUERY)
 			return true;
 		link_close(link);
-		if (!reply.lacks_database)
+		if (!reply.lacks_database || name != NULL)
 			break;
 	}
 	return false;
 }
 
-static bool run_query(const struct control *control, Link *link, const char *sql, List **values)
+static bool run_query(const struct control *control, Link *link, const char *name, const char *sql,
+					  List **values)
 {
 	bool is_good;
 
 	*values = NIL;
-	if (!open_session(control, link))
+	if (!open_session(control, link, name))
 		return false;
 	source = sql[0] != '\0' ? control : NULL;
 	is_good = link_send(link, 'Q', sql, (int) strlen(sql) + 1) &&
@@ -214,7 +224,7 @@ bool tunnel_query(const struct control *control, const char *sql, List **values)
 {
 	Link link;
 
-	return run_query(control, &link, sql, values) || report_failure(control, &link);
+	return run_query(control, &link, NULL, sql, values) || report_failure(control, &link);
 }
 
 bool tunnel_read_history(const struct control *control, List **lines)
@@ -225,14 +235,15 @@ bool tunnel_read_history(const struct control *control, List **lines)
 						lines);
 }
 
-bool tunnel_query_member(const struct control *control, uint32 node_id, const char *sql, List **values)
+const char *tunnel_query_member(const struct control *control, uint32 node_id, const char *database_name,
+								const char *sql, List **values)
 {
 	struct control *redirected = palloc(sizeof(*redirected));
 	Link link;
 
 	*redirected = *control;
 	redirected->primary_id = node_id;
-	return run_query(redirected, &link, sql, values);
+	return run_query(redirected, &link, database_name, sql, values) ? NULL : link.failure;
 }
 
 /* ---------------------------------------------------------------- the program's connections */

@@ -32,8 +32,11 @@ extern bool tunnel_run_from_path(List *words);
 extern bool tunnel_read_history(const struct control *control, List **lines);
 /* Runs SQL on the primary, and returns the columns of all its rows. */
 extern bool tunnel_query(const struct control *control, const char *sql, List **values);
-/* Likewise in any process, and without logging a failure.  A node admits the term's members as its primary, and its primary as a standby. */
-extern bool tunnel_query_member(const struct control *control, uint32 node_id, const char *sql,
-								List **values);
+/*
+ * Likewise in any process, and in that database, or in any if it is NULL.  Returns NULL, or else why it has failed.  A node admits the
+ * term's members as its primary, and its primary as a standby.
+ */
+extern const char *tunnel_query_member(const struct control *control, uint32 node_id,
+									   const char *database_name, const char *sql, List **values);
 
 #endif /* PAXOSKV_PHYSICAL_TUNNEL_H */

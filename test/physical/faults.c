@@ -120,7 +120,7 @@ static bool is_intact(const struct node *node)
 	const struct data *data = &node->data;
 
 	return store_of(&world.control.config, node->id) == node->store && !data->is_rogue &&
-		   !data->is_replaceable && data->system_id == world.control.system_id &&
+		   !data->is_replaceable && !data->is_incomplete && data->system_id == world.control.system_id &&
 		   lsn_of(data->needed) <= lsn_of(data->flushed) &&
 		   !position_is_before(data->flushed->position, position_max(node->lost, floor_of(node)));
 }
@@ -200,6 +200,18 @@ static void use_image(struct node *node)
 	node->image_notes = node->notes;
 }
 
+/* Only a comparison between the primary and a streaming standby finds that. */
+static void lose_file(struct node *node)
+{
+	bool has_peer =
+		node->server.steward.state == STEWARD_FOLLOWING && node->server.receiver == RECEIVER_STREAMING;
+
+	EACH_SENDER (sender, &node->server)
+		has_peer |= sender->standby != NULL;
+	if (has_peer && is_intact(node) && may_damage(node, false))
+		node->data.is_incomplete = true;
+}
+
 static void promote_by_hand(struct node *node)
 {
 	if (node->server.life == 0 || node->server.term != 0 || !is_intact(node) || !may_damage(node, false))
@@ -245,7 +257,8 @@ static void declare_members(struct node *victim)
 	uint32_t declared = chance(50) ? world.declared ^ 2u << below(NODES) : below(1u << NODES) << 1;
 
 	EACH_NODE (node)
-		if (node->data.is_rogue || position_is_before(position_of(node->data.flushed), node->lost))
+		if (node->data.is_rogue || node->data.is_incomplete ||
+			position_is_before(position_of(node->data.flushed), node->lost))
 			if (store_of(&world.control.config, node->id) != 0 && !world.is_ruinous)
 				return;
 	if (declared == 0 || __builtin_popcount(declared) > 5 || has_lost_disk() || world.control.system_id == 0)
@@ -285,6 +298,7 @@ static const struct fault
 			  {"slot overflow", overflow_slot, 10, 0},
 			  {"WAL damage", damage_wal, 100, DAMAGE | RUIN},
 			  {"image", use_image, 60, DAMAGE | RUIN},
+			  {"lost file", lose_file, 20, DAMAGE | RUIN},
 			  {"rogue promotion", promote_by_hand, 10, RUIN},
 			  {"lost disk", lose_disk, 10, RUIN},
 			  {"new timeout", change_timeout, 100, LEASES},

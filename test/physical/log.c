@@ -259,7 +259,8 @@ void log_plan_members(struct node *node, struct steward_facts *facts)
 	facts->wanted_voters = wanted.places;
 	if (config_same_members(&next, &control->config))
 	{
-		for (uint32_t i = 0; i < next.n_members && (world.declared >> node->id & 1) == 0; i++)
+		for (uint32_t i = 0;
+			 i < next.n_members && ((world.declared >> node->id & 1) == 0 || facts->is_incomplete); i++)
 			if (next.members[i].node_id != node->id && control_has_flag(control, (int) i, REPORT_IS_READY))
 				facts->relief = (struct control_transfer){next.members[i].node_id, CAUSE_LEAVING};
 		return;

@@ -192,6 +192,19 @@ static void end_faults(void)
 	}
 }
 
+/* If the primary lacks a file, and no other node can catch up with it, only an operator can decide which data to keep. */
+static void accept_loss_if_needed(void)
+{
+	const struct control *control = &world.control;
+	struct node *primary = control->primary_id != 0 ? node_of(control->primary_id) : NULL;
+
+	if (primary == NULL || !primary->data.is_incomplete)
+		return;
+	EACH_NODE (node)
+		if (node->server.verdict_term == control->term && node->server.verdict != VERDICT_NONE)
+			primary->data.is_incomplete = false;
+}
+
 static void await_recovery(void)
 {
 	uint64_t deadline_ms = world.now_ms + RECOVERY_MAX_MS + 5 * world.promotion_ms;
@@ -201,6 +214,8 @@ static void await_recovery(void)
 	{
 		if (world.now_ms > deadline_ms)
 			fail("the cluster does not recover");
+		if (world.now_ms > deadline_ms - RECOVERY_MAX_MS / 2)
+			accept_loss_if_needed();
 		tick();
 	}
 }

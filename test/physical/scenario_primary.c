@@ -321,6 +321,19 @@ static void failed_transfer(void)
 	EXPECT(!gives_up_after(TIMEOUT_MS - 1) && gives_up_after(1));
 }
 
+/* U47: a primary that lacks a file says so at once, and hands over although a voter is waiting to clone. */
+static void incomplete_primary(void)
+{
+	serve(3);
+	standbys_report(REPORT_IS_READY);
+	vote(3, REPORT_VOTES, END_LSN);
+	facts.relief = (struct control_transfer){2, CAUSE_LEAVING};
+	EXPECT(ask() == 0);
+	facts.is_incomplete = true;
+	publish(CONTROL_REPORT);
+	EXPECT(ask() == CONTROL_TRANSFER);
+}
+
 const struct scenario primary_scenarios[] = {SCENARIO(deposed_while_promoting),
 											 SCENARIO(establishing),
 											 SCENARIO(renewals_in_flight),
@@ -331,6 +344,7 @@ const struct scenario primary_scenarios[] = {SCENARIO(deposed_while_promoting),
 											 SCENARIO(inaccessible_standbys),
 											 SCENARIO(unfit_primary),
 											 SCENARIO(relief),
+											 SCENARIO(incomplete_primary),
 											 SCENARIO(handover),
 											 SCENARIO(withdrawal),
 											 SCENARIO(interrupted_transfer),

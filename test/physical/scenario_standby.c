@@ -266,6 +266,7 @@ static void own_fault(void)
 	EXPECT(!blames_primary());
 	start_streaming();
 	facts.verdict = VERDICT_DIVERGED;
+	EXPECT(!blames_primary());
 	park();
 	EXPECT(!blames_primary());
 	start_streaming();
@@ -363,6 +364,8 @@ static void clone_attempts(void)
 	}
 	end_term(0);
 	elect(1);
+	EXPECT(step() == ACTION_STOP_CLONE);
+	renew(END_LSN);
 	EXPECT(step() == ACTION_CLONE);
 }
 
@@ -437,6 +440,66 @@ static void discarded_wal(void)
 	EXPECT(reported_flags() == (REPORT_IS_DAMAGED | REPORT_IS_REPLACEABLE));
 }
 
+/* U47: a node that lacks a file says so at once, clones, and votes without being a candidate. */
+static void incomplete_standby(void)
+{
+	start_streaming();
+	publish(CONTROL_REPORT);
+	facts.is_incomplete = true;
+	EXPECT(step() == ACTION_FENCE);
+	publish(CONTROL_REPORT);
+	stock.replayed = stock.needed = facts.position;
+	park();
+	publish(CONTROL_REPORT);
+	EXPECT(command.report.flags == (REPORT_VOTES | REPORT_IS_INCOMPLETE) && step() == ACTION_CLONE);
+}
+
+static void start_diverged(void)
+{
+	start(2);
+	facts.verdict = VERDICT_DIVERGED;
+	park();
+	publish(CONTROL_REPORT);
+}
+
+/* U47: a node keeps its data until the primary has had a chance to compare its own, and while that is known to lack something. */
+static void unfit_source(void)
+{
+	const struct control_report incomplete = {.flags = REPORT_IS_INCOMPLETE, .system_id = SYSTEM_ID};
+
+	form(3, 3);
+	elect(1);
+	start_diverged();
+	EXPECT(ask_after(TIMEOUT_MS / 2 - 1) == 0);
+	start_diverged();
+	EXPECT(step_after(2 * TIMEOUT_MS - 1) == ACTION_NONE && step_after(1) == ACTION_CLONE);
+	report(3, incomplete);
+	EXPECT(step() == ACTION_NONE);
+	report(1, incomplete);
+	facts.clone = JOB_DONE;
+	EXPECT(step() == ACTION_STOP_CLONE && step() == ACTION_NONE);
+
+	/* A node without the cluster's data has nothing to lose. */
+	form(3, 3);
+	elect(1);
+	start(2);
+	stock.is_replaceable = true;
+	EXPECT(park() == ACTION_CLONE);
+}
+
+/* U46: a node that has not compared its data lets any other go first, unless it is the successor. */
+static void unchecked_candidate(void)
+{
+	start_in_vacant_term();
+	facts.live = 0x03;
+	facts.is_unchecked = true;
+	EXPECT(claim_delay_ms() == 300);
+	start_after_transfer(2, 0);
+	facts.live = 0x03;
+	facts.is_unchecked = true;
+	EXPECT(claim_delay_ms() == 0);
+}
+
 const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(restarted_primary),
 											 SCENARIO(candidacy),
@@ -456,4 +519,7 @@ const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(clone_attempts),
 											 SCENARIO(discarding),
 											 SCENARIO(discarded_wal),
+											 SCENARIO(incomplete_standby),
+											 SCENARIO(unfit_source),
+											 SCENARIO(unchecked_candidate),
 											 {0}};

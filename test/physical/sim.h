@@ -40,7 +40,8 @@ struct data
 {
 	uint64_t system_id;
 	bool is_replaceable;
-	bool is_rogue; /* it was promoted without the steward */
+	bool is_incomplete; /* a comparison has found that it lacks a file */
+	bool is_rogue;      /* it was promoted without the steward */
 	Wal written;
 	Wal flushed;
 	Wal checkpoint;

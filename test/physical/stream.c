@@ -193,7 +193,7 @@ static void copy_primary(struct node *node)
 	struct server *server = &node->server;
 	const struct data *source = &server->source->data;
 
-	if (!serves_term(server->source, server->source_term, node) || lacks_room(node))
+	if (!serves_term(server->source, server->source_term, node) || source->is_incomplete || lacks_room(node))
 		server->clone = JOB_FAILED;
 	else if (chance(10))
 	{

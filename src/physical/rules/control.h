@@ -67,7 +67,12 @@ enum report_flag
 	REPORT_IS_CUT_OFF = 1 << 4,     /* it could follow the primary, but gets no WAL */
 	REPORT_RENEWS = 1 << 5,
 	REPORT_IS_DAMAGED = 1 << 6, /* it cannot replay all the WAL that it is known to have had */
-	REPORT_SHUTS_DOWN = 1 << 7  /* U23: with the primary's own DEPOSE, a shutdown checkpoint will follow */
+	REPORT_SHUTS_DOWN = 1 << 7, /* U23: with the primary's own DEPOSE, a shutdown checkpoint will follow */
+	REPORT_IS_INCOMPLETE =
+		1 << 8, /* U47: it lacks a file, a page or a prepared transaction that another node has */
+	/* Only the health checks use these. */
+	REPORT_HAS_CHECKSUMS = 1 << 9,
+	REPORT_LACKS_CHECKSUMS = 1 << 10
 };
 
 struct control_report

@@ -14,6 +14,8 @@
 /* See has_had_its_chance(). */
 #define PROMOTION_TIMEOUTS 60
 #define ADMISSION_TIMEOUTS 2
+/* See is_source_fit(). */
+#define SOURCE_TIMEOUTS 2
 #define CLONE_PAUSE_MIN_MS 500
 #define CLONE_PAUSE_MAX_MS 30000
 #define RELIEF_PAUSE_MS 10000
@@ -122,6 +124,11 @@ static bool should_leave_term(const struct turn *t)
 	return has_term_changed(t) && !(t->facts->is_streaming && awaits_shutdown(t));
 }
 
+static bool is_incomplete(const struct turn *t)
+{
+	return t->facts->is_incomplete;
+}
+
 static bool has_other_primary(const struct turn *t)
 {
 	return t->place >= 0 && t->control->primary_id != 0 && t->control->primary_id != t->facts->node_id;
@@ -150,7 +157,7 @@ static bool is_elected(const struct turn *t)
 static bool needs_clone(const struct turn *t)
 {
 	return steward_is_foreign(&t->steward->stock, t->control) || steward_has_lost_wal(t->steward, t->facts) ||
-		   t->facts->verdict != VERDICT_NONE;
+		   t->facts->verdict != VERDICT_NONE || t->facts->is_incomplete;
 }
 
 /* U16: the node's votes must go on covering the WAL that it is about to give up. */
@@ -162,11 +169,27 @@ static bool is_position_published(const struct turn *t)
 		   position_equals(t->control->nodes[t->place].report.position, stock->replayed);
 }
 
+static bool is_primary_incomplete(const struct turn *t)
+{
+	return (others_with(t, REPORT_IS_INCOMPLETE) & control_bit_of(t->control, t->control->primary_id)) != 0;
+}
+
+/*
+ * U47: the primary can compare its data only with that of a standby, so a node keeps its own until the term is established.  But that may
+ * need this very node.
+ */
+static bool is_source_fit(const struct turn *t)
+{
+	return !is_primary_incomplete(t) &&
+		   (t->control->is_established || steward_is_foreign(&t->steward->stock, t->control) ||
+			has_lasted(t, t->steward->term_ms, SOURCE_TIMEOUTS * (uint64_t) t->facts->timeout_ms));
+}
+
 static bool wants_clone(const struct turn *t)
 {
 	const struct wal_stock *stock = &t->steward->stock;
 
-	return has_other_primary(t) && needs_clone(t) && is_position_published(t) &&
+	return has_other_primary(t) && needs_clone(t) && is_position_published(t) && is_source_fit(t) &&
 		   (stock->is_replaceable || !steward_is_foreign(stock, t->control));
 }
 
@@ -309,8 +332,10 @@ static const struct transition
 	{IN(FENCED), should_clone, STEWARD_CLONING, ACTION_CLONE},
 	{IN(FENCED), should_follow, STEWARD_FOLLOWING, ACTION_FOLLOW},
 	{IN(FOLLOWING), should_leave_term, STEWARD_FENCING, ACTION_FENCE},
+	{IN(FOLLOWING), is_incomplete, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FOLLOWING), is_parked, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FOLLOWING), should_reconnect, STEWARD_FENCING, ACTION_FENCE},
+	{IN(CLONING), is_primary_incomplete, STEWARD_FENCED, ACTION_STOP_CLONE},
 	{IN(CLONING), is_clone_done, STEWARD_RESTARTING, ACTION_INSTALL},
 	{IN(CLONING), is_clone_futile, STEWARD_FENCED, ACTION_STOP_CLONE},
 
@@ -531,7 +556,7 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 	}
 	report->flags |= REPORT_VOTES;
 	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent &&
-		t->facts->has_log)
+		t->facts->has_log && !t->facts->is_incomplete)
 		report->flags |= REPORT_IS_CANDIDATE;
 }
 
@@ -541,6 +566,7 @@ static void describe(const struct turn *t, struct control_command *command)
 	const struct steward_facts *facts = t->facts;
 	struct control_report *report = &command->report;
 
+	report->flags = facts->checksums | (facts->is_incomplete ? REPORT_IS_INCOMPLETE : 0);
 	if (is_in(steward, IN(FENCED) | IN(CLONING)))
 		describe_fenced(t, command);
 	else if (is_in(steward, IN(FOLLOWING) | IN(PROMOTING) | IN_OFFICE))
@@ -568,7 +594,7 @@ static bool is_report_urgent(const struct turn *t, const struct control_command 
 	const struct control_node *node = &control->nodes[t->place];
 	uint32_t changes = command->report.flags ^ node->report.flags;
 
-	if (!sees_own_report(t))
+	if (!sees_own_report(t) || (changes & REPORT_IS_INCOMPLETE) != 0)
 		return true;
 	if ((command->report.flags & REPORT_RENEWS) != 0)
 		return command->renewal.generation == control->generation &&
@@ -639,6 +665,9 @@ static bool should_claim(const struct turn *t)
 	/* U35: even a node that is unfit makes a better primary than one that the others cannot follow. */
 	if ((t->facts->inaccessible >> t->place & 1) != 0)
 		delay_ms += 2 * (uint64_t) t->facts->timeout_ms;
+	/* U46: a node whose data has been compared goes first. */
+	if (t->facts->is_unchecked && successor != t->facts->node_id)
+		delay_ms += VOTE_GRACE_MS;
 	/* A successor that has only just started may not seem live from here, although it has caught up with the primary. */
 	if (successor != 0 && successor != t->facts->node_id)
 		delay_ms += SUCCESSOR_GRACE_MS + (awaits_successor(t) ? t->facts->timeout_ms : 0);
@@ -675,6 +704,9 @@ static bool may_seek_relief(const struct turn *t)
 
 	if (facts->now_ms < t->steward->relief_due_ms)
 		return false;
+	/* U47: this node cannot win again, and no voter can clone it. */
+	if (facts->is_incomplete)
+		return true;
 	if (others_have_majority(t, REPORT_IS_READY) || (others & ~others_with(t, REPORT_IS_READY)) == 0)
 		return true;
 	return (facts->inaccessible >> t->place & 1) != 0 ||

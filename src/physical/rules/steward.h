@@ -95,8 +95,11 @@ struct steward_facts
 	uint32_t
 		inaccessible; /* U35: the places of those at which too few voters can log in to establish a term */
 	bool has_quorum;
-	bool has_log;  /* U25: its log begins no later than after control->durable_slot */
-	bool is_unfit; /* its disk is full or failing */
+	bool has_log;       /* U25: its log begins no later than after control->durable_slot */
+	bool is_unfit;      /* its disk is full or failing */
+	bool is_incomplete; /* U47: it lacks something that another node has; it is then unfit too */
+	bool is_unchecked;  /* U46: it has not compared its data since it was started or cloned */
+	uint32_t checksums; /* the flag to report */
 	bool is_stopping;
 	bool is_in_recovery;
 	/* On a standby, the last replayed record.  On a primary, a flushed one. */

@@ -525,6 +525,7 @@ static const struct
 	{"node", check_member, EACH_MEMBER, ALWAYS},
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"standby", check_standby, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
+	{"copy", check_copy, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
 	{"login", check_logins, ONCE, ALWAYS},
 	{"failover", check_failover_time, ONCE, IN_PHYSICAL_MODE},
 	{"archiving", check_archiving, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},

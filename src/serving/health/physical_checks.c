@@ -51,6 +51,29 @@ void check_standby(Checker *checker)
 			   "Check its disk, its network and pg_is_wal_replay_paused(), and end long queries on it.");
 }
 
+/* U47 */
+void check_copy(Checker *checker)
+{
+	const Evidence *evidence = checker->evidence;
+	const NodeEvidence *node = checker->node;
+	const NodeEvidence *other = evidence->nodes;
+
+	if (node->wal.is_incomplete)
+		report(
+			checker, node->wal.state == MEMBER_PRIMARY ? UNAVAILABLE : DEGRADED,
+			psprintf("Node %u lacks a file, a page or a prepared transaction that another node has.",
+					 node->id),
+			"Its server log names what is missing; check its disks. It serves no reads until it has cloned "
+			"a primary, which it does automatically.");
+	while (other < evidence->nodes + evidence->n_nodes && !(other->answers && other->wal.has_checksums))
+		other++;
+	if (node->wal.lacks_checksums && other < evidence->nodes + evidence->n_nodes)
+		report(
+			checker, DEGRADED,
+			psprintf("Node %u has no data checksums, unlike node %u.", node->id, other->id),
+			"Stop that node, and run pg_checksums --enable on it. A clone gets the setting of the primary.");
+}
+
 const char *health_describe_backlog(uint32 node_id)
 {
 	struct state_details details = evidence_recall(node_id).details;

@@ -9,6 +9,7 @@
 #include "serving/health/checker.h"
 
 extern void check_standby(Checker *checker);
+extern void check_copy(Checker *checker);
 extern void check_failover_time(Checker *checker);
 extern void check_archiving(Checker *checker);
 extern void check_retained_wal(Checker *checker);

@@ -34,7 +34,10 @@ typedef enum MemberState
 typedef struct WalMember
 {
 	MemberState state;
-	bool votes;              /* it is a WAL voter, and is to remain one */
+	bool votes;         /* it is a WAL voter, and is to remain one */
+	bool is_incomplete; /* U47 */
+	bool has_checksums; /* neither of these is set while that is unknown */
+	bool lacks_checksums;
 	bool has_position;       /* the next two are known */
 	uint64 lag_bytes;        /* by the last reports, which are up to half of paxoskv.primary_timeout apart */
 	uint64 retained_bytes;   /* of WAL, which the others keep for it */

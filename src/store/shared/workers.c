@@ -97,6 +97,8 @@ static const WorkerType worker_types[] = {
 					 .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
 	[LOGIN_PROBER] = {"paxoskv login prober", "paxoskv_login_prober_main", IF_PHYSICAL,
 					  .connects_itself = true, .wait_event = "PaxoskvRelay"},
+	[COPY_CHECKER] = {"paxoskv copy checker", "paxoskv_copy_checker_main", IF_PHYSICAL,
+					  .connects_itself = true, .wait_event = "PaxoskvStorage"},
 	[CONFIGURATION_WORKER] = {"paxoskv configurator", "paxoskv_configuration_main", FOR_ONE_JOB,
 							  .election_timeouts = 5},
 };
@@ -111,7 +113,7 @@ const char *worker_name(WorkerId id)
 /* One worker of each type runs at a time, unless users start several backups at once.  The analyzer, the probers, the range deleter and the configurator need not run beside a restore, and physical mode needs fewer. */
 int workers_slots_needed(void)
 {
-	return (int) lengthof(worker_types) - 9;
+	return (int) lengthof(worker_types) - 10;
 }
 
 int errhint_worker_slots(void)

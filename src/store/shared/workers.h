@@ -36,6 +36,7 @@ typedef enum WorkerId
 	WAL_KEEPER,
 	ROLE_KEEPER,
 	LOGIN_PROBER,
+	COPY_CHECKER,
 	CONFIGURATION_WORKER,
 	WORKER_IDS
 } WorkerId;
@@ -61,6 +62,7 @@ extern PGDLLEXPORT void paxoskv_steward_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_wal_keeper_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_role_keeper_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_login_prober_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_copy_checker_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_configuration_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 

@@ -17,7 +17,7 @@ my @kinds = pairs(
 	kill => qr/$process was terminated by signal 9\b/,
 	crash => qr/PANIC:  |$process (?:was terminated by|exited with exit code (?![01]\b))/,
 	difference => qr/$logged(?!statement:|execute\ |duration:|.*\binitial\ data:)
-		(?:.*\bdiffers?\ from\ |.*\bhas\ diverged\ |paxoskv:\ the\ state\ hashes
+		(?:.*\bdiffers?\ from\ |.*\bhas\ diverged\ |this\ node\ lacks\ data\ |paxoskv:\ the\ state\ hashes
 		|paxoskv\ (?:is\ skipping|could\ not\ give\ type|has\ committed\ a\ transaction\ that\ is\ not)|paxoskv:\ acknowledged\ writes)/x,
 	stall => qr/${logged}paxoskv (?:could not replay|apply has stopped)/,
 	snapshot => qr/${logged}paxoskv (?:has loaded the rows|is requesting a snapshot)/,

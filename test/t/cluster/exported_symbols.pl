@@ -14,7 +14,7 @@ my %entries = map { $_ => 1 } qw(_PG_init Pg_magic_func paxoskv_consensus_main p
   paxoskv_snapshot_send_main paxoskv_snapshot_load_main paxoskv_settle_main paxoskv_lease_main paxoskv_term_keeper_main
   paxoskv_replay_main paxoskv_checker_main paxoskv_index_builder_main paxoskv_backup_main paxoskv_restore_main paxoskv_shard_main
   paxoskv_analyzer_main paxoskv_prober_main paxoskv_storage_prober_main paxoskv_range_deleter_main paxoskv_steward_main
-  paxoskv_wal_keeper_main paxoskv_role_keeper_main paxoskv_login_prober_main paxoskv_configuration_main);
+  paxoskv_wal_keeper_main paxoskv_role_keeper_main paxoskv_login_prober_main paxoskv_copy_checker_main paxoskv_configuration_main);
 
 is($errors, '', 'pg_config names the directory of libraries');
 cmp_ok(scalar(keys %functions), '>', 30, 'the SQL functions are there');

@@ -1,0 +1,200 @@
+/*
+ * copy_checker.c - the background worker that compares this node's data with that of the others, and keeps the verdict.
+ *
+ * A standby compares itself with the primary, and the primary with each standby.  This is a process of its own, because a server with many
+ * files needs seconds for that.  comparison.c finds the differences, and the steward draws the consequences.
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "access/xlog.h"
+#include "access/xlogrecovery.h"
+#include "storage/fd.h"
+
+#include "physical/board.h"
+#include "physical/comparison.h"
+#include "physical/copy_checker.h"
+#include "physical/data_files.h"
+#include "physical/initial_sizes.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/workers.h"
+
+#define TURN_MS 100
+#define BUSY_TURN_MS 10
+#define INTERVAL_MS 30000
+/* Regular comparisons take at most one part in this many of the time. */
+#define PAUSE_FACTOR 100
+/* A clone need not wait for another comparison if the last one ended within this time, or within so many times its own duration. */
+#define FRESH_MS 500
+#define FRESH_FACTOR 10
+/* A node that cannot be asked, as for lack of connections, must not keep this one from serving. */
+#define ATTEMPTS_MAX 3
+#define RETRY_MS 500
+
+typedef struct CopyChecker
+{
+	uint64 term; /* of the last comparison */
+	uint64 due_ms;
+	int n_failures;
+} CopyChecker;
+
+#define board (&physical_board->copy)
+
+/* ---------------------------------------------------------------- the verdict */
+
+void copy_checker_attach(void)
+{
+	pg_atomic_init_u32(&board->is_incomplete, file_exists(INCOMPLETE_FILE));
+	pg_atomic_init_u32(&board->is_unchecked, initial_sizes_exist());
+	pg_atomic_init_u32(&board->is_wanted, 0);
+	pg_atomic_init_u64(&board->fresh_until_ms, 0);
+}
+
+bool copy_is_incomplete(void)
+{
+	return pg_atomic_read_u32(&board->is_incomplete) != 0;
+}
+
+bool copy_is_unchecked(void)
+{
+	return pg_atomic_read_u32(&board->is_unchecked) != 0;
+}
+
+bool copy_is_freshly_checked(void)
+{
+	if (clock_ms() < pg_atomic_read_u64(&board->fresh_until_ms))
+		return true;
+	pg_atomic_write_u32(&board->is_wanted, 1);
+	return false;
+}
+
+static void end_wait(uint64 duration_ms)
+{
+	pg_atomic_write_u64(&board->fresh_until_ms, clock_ms() + Max(FRESH_MS, FRESH_FACTOR * duration_ms));
+	pg_atomic_write_u32(&board->is_wanted, 0);
+}
+
+void copy_refuse_if_incomplete(void)
+{
+	if (copy_is_incomplete())
+		ereport(FATAL, (errcode(ERRCODE_DATA_CORRUPTED),
+						errmsg("node %d cannot be copied, because it lacks data that another node has",
+							   paxoskv_node_id),
+						errhint("Connect to another node, and see paxos_health().")));
+}
+
+/* Replay can hide the loss from later comparisons, so the verdict has to outlast a restart. */
+static void record_finding(const char *finding)
+{
+	pg_atomic_write_u32(&board->is_incomplete, 1);
+	ereport(WARNING,
+			(errcode(ERRCODE_DATA_CORRUPTED), errmsg("this node lacks data that another node has"),
+			 errdetail_internal("%s", finding),
+			 errhint("Check this node's disks. It serves no reads until it has cloned a primary, which it "
+					 "does automatically.")));
+	if (symlink(finding, INCOMPLETE_FILE) != 0)
+		ereport(FATAL, (errcode_for_file_access(),
+						errmsg("could not create symbolic link \"%s\": %m", INCOMPLETE_FILE)));
+	fsync_fname(NODE_DIRECTORY, true);
+}
+
+/* ---------------------------------------------------------------- the schedule */
+
+/* Returns the IDs of the nodes whose WAL is certain to be of this node's history. */
+static List *find_peers(const struct control *control)
+{
+	List *peers = NIL;
+	SendersBoard senders;
+	TimeLineID timeline;
+	bool is_streaming;
+
+	if (!control->is_established || !physical_is_current(control))
+		return NIL;
+	SpinLockAcquire(&physical_board->receiver.mutex);
+	is_streaming = physical_board->receiver.is_streaming;
+	SpinLockRelease(&physical_board->receiver.mutex);
+	if (RecoveryInProgress() && is_streaming && GetXLogReplayRecPtr(&timeline) != 0 &&
+		timeline == control->term)
+		return list_make1_oid(control->primary_id);
+	SpinLockAcquire(&physical_board->senders.mutex);
+	senders = physical_board->senders;
+	SpinLockRelease(&physical_board->senders.mutex);
+	for (int i = 0; i < PAXOS_MAX_MEMBERS && senders.term == control->term; i++)
+		if (senders.senders[i].node_id != 0)
+			peers = lappend_oid(peers, senders.senders[i].node_id);
+	return peers;
+}
+
+/* Returns the first result that has a finding, or else one that has a failure. */
+static Comparison compare_with(const struct control *control, List *peers, uint32 *node_id)
+{
+	Comparison worst = {0};
+	ListCell *cell;
+
+	foreach (cell, peers)
+	{
+		Comparison result = comparison_run(control, lfirst_oid(cell));
+
+		if (result.finding != NULL)
+			return result;
+		if (result.failure == NULL)
+			continue;
+		worst = result;
+		*node_id = lfirst_oid(cell);
+	}
+	return worst;
+}
+
+static void check(CopyChecker *checker, const struct control *control, List *peers)
+{
+	uint64 begun_ms = clock_ms();
+	uint32 node_id = 0;
+	Comparison result = compare_with(control, peers, &node_id);
+	uint64 duration_ms = result.failure == NULL ? clock_ms() - begun_ms : 0;
+
+	checker->term = control->term;
+	checker->due_ms = clock_ms() + RETRY_MS;
+	if (result.finding != NULL)
+		record_finding(result.finding);
+	else if (result.must_wait || (result.failure != NULL && ++checker->n_failures < ATTEMPTS_MAX))
+		return;
+	else if (result.failure != NULL)
+		ereport(LOG, (errmsg("paxoskv could not compare its data with that of node %u", node_id),
+					  errdetail_internal("%s", result.failure)));
+	else
+		initial_sizes_forget();
+	checker->n_failures = 0;
+	checker->due_ms = clock_ms() + Max(INTERVAL_MS, PAUSE_FACTOR * duration_ms);
+	pg_atomic_write_u32(&board->is_unchecked, 0);
+	end_wait(duration_ms);
+}
+
+static long take_turn(void *state, bool has_new_settings)
+{
+	CopyChecker *checker = state;
+	const struct control *control = physical_read_control();
+	bool is_wanted = pg_atomic_read_u32(&board->is_wanted) != 0;
+	List *peers;
+
+	if (copy_is_incomplete())
+		pg_atomic_write_u32(&board->is_incomplete, file_exists(INCOMPLETE_FILE));
+	if ((peers = copy_is_incomplete() ? NIL : find_peers(control)) == NIL)
+	{
+		if (is_wanted)
+			end_wait(0);
+	}
+	else if (clock_ms() >= checker->due_ms || control->term != checker->term ||
+			 (is_wanted && checker->n_failures == 0))
+		check(checker, control, peers);
+	return copy_is_unchecked() && control->voters.size > 1 ? BUSY_TURN_MS : TURN_MS;
+}
+
+void paxoskv_copy_checker_main(Datum argument)
+{
+	static CopyChecker checker;
+
+	worker_start(NULL);
+	worker_loop(take_turn, &checker);
+}

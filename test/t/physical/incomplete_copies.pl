@@ -1,0 +1,213 @@
+# A node that lacks a file, a page, a tablespace or a prepared transaction serves no reads, wins no election and is no source (U46, U47).
+
+use strict;
+use warnings;
+
+use File::Path qw(make_path remove_tree);
+use PaxosKV::Physical;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Physical->new(database => 'shop', conf => "max_prepared_transactions = 5\npaxoskv.primary_timeout = '3s'\nautovacuum = off\nmax_wal_size = '1GB'\n");
+my $n_rows = 50000;
+
+sub data { return $cluster->node($_[0])->data_dir; }
+sub file_of { my ($id, $table) = @_; return data($id) . '/' . $cluster->query($cluster->primary, "SELECT pg_relation_filepath('$table')"); }
+sub health { return $cluster->try($_[0], 'SELECT node_id, problem FROM paxos_health()', database => 'postgres')->{out}; }
+
+# Afterward, no node would replay the creation of the tables again.
+sub checkpoint
+{
+	$cluster->change('CHECKPOINT');
+	$cluster->query($_, 'CHECKPOINT') for $cluster->standbys;
+	$cluster->rejoins($_) for $cluster->ids;
+	return;
+}
+
+# A worker that starts again compares at once.
+sub compare_now
+{
+	my ($id) = @_;
+	my ($pid) = grep { slurp_file("/proc/$_/cmdline") =~ /copy checker/ } $cluster->pids($id);
+	return kill 'TERM', $pid;
+}
+
+sub expect_finding { return $cluster->expect($_[0], 'difference', like => qr/lacks data that another node has/); }
+
+sub is_repaired
+{
+	my ($id, $finding, $what) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	ok($cluster->wait_for_log($id, qr/It lacks $finding.*has replaced the data directory/s), $what);
+	$cluster->is_everywhere('SELECT count(*) FROM orders', $n_rows, '... and all nodes have the rows after its clone');
+	return $cluster->expect_no_more;
+}
+
+$cluster->change("CREATE TABLE orders AS SELECT generate_series(1, $n_rows) AS n; CREATE TABLE empty (); VACUUM FREEZE orders");
+
+subtest 'what PostgreSQL itself makes differ' => sub {
+	$cluster->change('CREATE UNLOGGED TABLE carts AS SELECT generate_series(1, 10000) AS n; CREATE TABLE spare AS SELECT 1 AS n');
+	checkpoint();
+	my ($primary, $standby) = ($cluster->primary, $cluster->standbys);
+	my $job = $cluster->client($primary);
+	$job->ask('BEGIN; CREATE TABLE uncommitted AS SELECT generate_series(1, 10000); CREATE TEMPORARY TABLE scratch AS SELECT 1');
+	# These stand for pages that were added in advance, and for the files of a transaction that a crash has ended.
+	for my $id ($primary, $standby)
+	{
+		append_to_file(file_of($id, 'spare'), "\0" x (8192 * $id));
+		system_or_bail('cp', file_of($id, 'orders'), file_of($id, 'orders') . "99$id");
+	}
+	for my $id ($cluster->standbys)
+	{
+		$cluster->stop($id);
+		$cluster->start($id);
+		is($cluster->query($id, 'SELECT count(*) FROM spare'), 1, "is no finding on node $id");
+	}
+	$job->ask('ROLLBACK');
+	$cluster->permit_replacing($standby);
+	$cluster->wait_for_log($standby, qr/has replaced the data directory/);
+	is($cluster->settle, $primary, '... nor on the primary');
+};
+
+my %losses = (
+	'a missing file' => [ qr/"base/, sub { unlink file_of($_[0], 'orders') } ],
+	'a missing file without pages' => [ qr/"base/, sub { unlink file_of($_[0], 'empty') } ],
+	'a truncated file' => [ qr/block 10 of file/, sub { truncate file_of($_[0], 'orders'), 10 * 8192 } ],
+	'a missing database' => [ qr/"base/, sub { remove_tree(file_of($_[0], 'orders') =~ s{/\d+$}{}r) } ],
+	'a file that replay has extended again' => [
+		qr/block 10 of file/,
+		sub {
+			truncate file_of($_[0], 'orders'), 10 * 8192;
+			$cluster->query($cluster->primary, "UPDATE orders SET n = n WHERE n = $n_rows");
+		} ]);
+
+for my $what (sort keys %losses)
+{
+	my ($finding, $lose) = @{ $losses{$what} };
+	my ($id) = $cluster->standbys;
+	checkpoint();
+	$cluster->stop($id);
+	$lose->($id);
+	expect_finding($id);
+	$cluster->node($id)->launch;
+	is_repaired($id, $finding, "a standby finds $what when it starts");
+}
+
+subtest 'a standby that has yet to clone' => sub {
+	checkpoint();
+	my ($primary, $id, $other) = ($cluster->primary, $cluster->standbys);
+	my $checkpointer = $cluster->query($primary, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'");
+	$cluster->stop($id);
+	truncate file_of($id, 'orders'), 8192;
+	$cluster->freeze_asleep($primary, $checkpointer);
+	expect_finding($id);
+	$cluster->start($id);
+	like($cluster->try($id, 'SELECT count(*) FROM orders')->{err}, qr/lacks data that another node has/, 'serves not even its first read');
+	ok($cluster->wait_for('health', sub { health($other) =~ /^$id\|Node $id lacks a file/m }), '... and health names it');
+	like($cluster->try($primary, "SELECT paxos_transfer_primary($id)", database => 'postgres')->{err}, qr/not caught up/, '... it cannot take over');
+	$cluster->kill($_) for $primary, $id;
+	$cluster->start($id);
+	is($cluster->primary(not => $primary), $other, '... and helps to elect another node, even after a restart');
+	$cluster->start($primary);
+	is_repaired($id, qr/block 1 /, '... which it then clones');
+};
+
+subtest 'a primary that loses a file while it runs' => sub {
+	checkpoint();
+	my $id = $cluster->primary;
+	expect_finding($id);
+	truncate file_of($id, 'orders'), 8192;
+	compare_now($id);
+	is_repaired($id, qr/block 1 /, 'finds that');
+	isnt($cluster->primary, $id, '... and has handed over');
+};
+
+subtest 'a primary that is about to be cloned' => sub {
+	checkpoint();
+	my $former = $cluster->primary;
+	my $id = $cluster->diverge('UPDATE orders SET n = 0');
+	$cluster->change('SELECT pg_sleep(1)');
+	expect_finding($id);
+	unlink file_of($id, 'orders');
+	$cluster->node($former)->launch;
+	is_repaired($id, qr/"base/, 'compares its files first');
+	unlike(slurp_file($cluster->node($former)->logfile, $cluster->{read}{$former}), qr/It lacks/, '... so the intact node never gets the loss');
+};
+
+subtest 'a node that wins before it has compared its files' => sub {
+	checkpoint();
+	my ($id, $standby, $absent) = ($cluster->primary, $cluster->standbys);
+	my $file = file_of($id, 'orders');
+	$cluster->stop($_) for $absent, $standby, $id;
+	truncate $file, 8192;
+	expect_finding($id);
+	$cluster->start($id, $standby);
+	unlike($cluster->try($id, 'SELECT count(*) FROM orders')->{out}, qr/^\d{1,3}$/, 'serves no reads');
+	is_repaired($id, qr/block 1 /, '... and hands over to a node with less WAL');
+	$cluster->start($absent);
+};
+
+subtest 'a prepared transaction' => sub {
+	$cluster->change("BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'order'");
+	checkpoint();
+	my ($id) = $cluster->standbys;
+	$cluster->stop($id);
+	unlink glob data($id) . '/pg_twophase/*' or die 'no prepared transaction';
+	expect_finding($id);
+	$cluster->node($id)->launch;
+	is_repaired($id, 'the prepared transaction', 'that a standby has lost is found');
+	$cluster->transfer($id);
+	is($cluster->query($id, "COMMIT PREPARED 'order'; TABLE t"), 1, '... and can be committed there');
+};
+
+# A base backup has such a file if a checkpoint ends while it runs.
+subtest 'the file of a transaction that was prepared after the checkpoint' => sub {
+	checkpoint();
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	$cluster->stop($id);
+	$cluster->change("BEGIN; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'later'; CHECKPOINT");
+	system_or_bail('cp', glob(data($primary) . '/pg_twophase/*'), data($id) . '/pg_twophase');
+	$cluster->start($id);
+	$cluster->settle;
+	$cluster->transfer($id);
+	is($cluster->query($id, "COMMIT PREPARED 'later'; SELECT sum(n) FROM t"), 3, 'does not make recovery skip it');
+	is($cluster->rejoins($id), '', '... so no clone is needed');
+};
+
+subtest 'a volume that is not mounted' => sub {
+	my $volume = $cluster->node(1)->basedir . '/volume';
+	make_path($volume);
+	$cluster->change("CREATE TABLESPACE big LOCATION '$volume'; ALTER TABLE orders SET TABLESPACE big");
+	checkpoint();
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	my ($mount) = map { readlink } glob data($id) . '/pg_tblspc/*';
+	my $unmount = sub {
+		$cluster->stop($id);
+		rename $mount, "$mount.away" and mkdir $mount or die $!;
+		$cluster->query($primary, 'UPDATE orders SET n = n WHERE n = 1');
+		$cluster->node($id)->launch;
+		return $cluster->wait_for('health', sub { health($primary) =~ /^$id\|.*of a tablespace is missing. Mount its volume/m });
+	};
+	ok($unmount->(), 'is named by health');
+	is(join('', glob "$mount/*"), '', '... and replay writes nothing to the mount point');
+	rename "$mount.away", $mount or die $!;
+	$cluster->is_everywhere('SELECT count(*) FROM orders', $n_rows, '... and resumes once it is mounted');
+	is($cluster->rejoins($id), '', '... without a clone');
+	$unmount->();
+	$cluster->permit_replacing($id);
+	$cluster->is_everywhere('SELECT count(*) FROM orders', $n_rows, 'a volume that is lost is cloned on request');
+};
+
+subtest 'data checksums' => sub {
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	my $had_checksums = $cluster->query($id, 'SHOW data_checksums') eq 'on';
+	my $without = $had_checksums ? $id : $primary;
+	$cluster->rejoins($id);
+	$cluster->stop($id);
+	system_or_bail('pg_checksums', '--no-sync', $had_checksums ? '--disable' : '--enable', data($id));
+	$cluster->start($id);
+	ok($cluster->wait_for('health', sub { health($primary) =~ /^$without\|Node $without has no data checksums/m }), 'that only some nodes have are reported');
+	is($cluster->settle . $cluster->rejoins($id), $primary, '... but cost no failover or clone');
+};
+
+done_testing();
