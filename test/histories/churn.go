@@ -1,4 +1,4 @@
-// The clients that change files in the ways that a rewind has to undo, and that read on the standbys. Their errors are ignored, because
+// The clients that create, rewrite and remove files, and that read on the standbys. Their errors are ignored, because
 // only the equality of the copies is checked for their tables. A tally shows that each of their tasks does succeed.
 
 package main
@@ -51,7 +51,7 @@ var (
 			"CREATE TABLESPACE extra LOCATION '" + extraTablespace + "'\nALTER TABLE filler SET TABLESPACE extra",
 		"ALTER TABLE filler SET TABLESPACE pg_default\nDROP TABLESPACE IF EXISTS extra",
 	}
-	// A rewind does not restore the pages that such a transaction has changed before the checkpoint.
+	// Such a transaction's pages reach the disks before its outcome is known, and a failover may still change that.
 	longTasks = []string{
 		"BEGIN\nUPDATE ledger SET amount = amount + 1 WHERE id % 7 = 0\nCHECKPOINT\nSELECT pg_sleep(random())\nCOMMIT",
 		"BEGIN\nDELETE FROM ledger\nCHECKPOINT\nSELECT pg_sleep(random())\nROLLBACK",

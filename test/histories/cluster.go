@@ -32,6 +32,7 @@ type cluster struct {
 	journal *os.File
 	nodes   []*node
 	primary *node // as of the last time that the cluster was whole
+	term    int   // likewise
 	tls     bool
 
 	hurry        atomic.Bool // the clients do not pause between transactions
@@ -183,7 +184,7 @@ func (c *cluster) checkStreaming(goal *nodeState) error {
 			return fmt.Errorf("%v has %+v, and the primary %v had %+v", n, s, primary, *goal)
 		}
 	}
-	c.primary = primary
+	c.primary, c.term = primary, goal.term
 	return nil
 }
 

@@ -16,7 +16,8 @@ type fault struct {
 	strike       func(c *cluster, victim *node)
 	victim       func(c *cluster) *node
 	needsHealthy bool           // whether it waits for the verdict "healthy", after which the failover must work
-	mayClone     bool           // whether a node may need a full copy afterwards
+	mayClone     bool           // whether a node may need a clone although its WAL has not diverged
+	isClean      bool           // whether the primary must change without any node diverging
 	explains     *regexp.Regexp // the alarms in the servers' logs that it causes
 }
 
@@ -34,7 +35,7 @@ var faults = []fault{
 	{name: "kill-backend", strike: killBackend, victim: anyNode, explains: killedProcess},
 	{name: "stop-primary", strike: shutDown, victim: thePrimary},
 	{name: "stop-standby", strike: shutDown, victim: aStandby},
-	{name: "switchover", strike: switchOver, victim: aStandby},
+	{name: "switchover", strike: switchOver, victim: aStandby, isClean: true},
 	{name: "isolate-primary", strike: isolate(0), victim: thePrimary},
 	{name: "isolate-standby", strike: isolate(0), victim: aStandby},
 	{name: "cut-sql-port", strike: isolate(sqlPort), victim: anyNode},
@@ -46,7 +47,7 @@ var faults = []fault{
 	{name: "clock-jump", strike: jumpClock, victim: anyNode},
 	{name: "kill-two", strike: killTwo, victim: thePrimary, mayClone: true},
 	{name: "kill-winner", strike: killWinner, victim: thePrimary, needsHealthy: true, mayClone: true},
-	{name: "interrupt-rewind", strike: interruptRewind, victim: thePrimary, mayClone: true},
+	{name: "interrupt-rejoin", strike: interruptRejoin, victim: thePrimary, mayClone: true},
 	{name: "interrupt-clone", strike: interruptClone, victim: nextToReplace, mayClone: true},
 	{name: "replace", strike: replace, victim: nextToReplace, mayClone: true},
 	{name: "misconfigure", strike: misconfigure, victim: anyNode, mayClone: true},
@@ -321,17 +322,13 @@ func killWinner(c *cluster, primary *node) {
 	c.start(primary)
 }
 
-// interruptCopy crashes a node or its source during a program or just after it, when the copy is being installed.
-func (c *cluster) interruptCopy(program string, target, source *node, within time.Duration) {
-	if !c.watch(recoveryPatience, func() bool {
-		if target.log.has(unsafeRewindMessage) {
-			program = "pg_basebackup"
-		}
-		return isRunning(program)
-	}) {
+// interruptCopy crashes a node or its source during a clone or just after it, when the copy is being installed.
+func (c *cluster) interruptCopy(target, source *node) {
+	const program = "pg_basebackup"
+	if !c.watch(recoveryPatience, func() bool { return isRunning(program) }) {
 		c.fail(fmt.Errorf("%v has not run %s", target, program))
 	}
-	c.sleep(c.upTo(within))
+	c.sleep(c.upTo(time.Second))
 	c.note("interrupting the copy; %s is running: %v", program, isRunning(program))
 	c.crash(c.pick([]*node{target, target, source}))
 }
@@ -349,14 +346,14 @@ func (c *cluster) awaitPrimary(nodes []*node) *node {
 	return primary
 }
 
-// interruptRewind isolates the primary under load, so that it has WAL that the others lack.
-func interruptRewind(c *cluster, primary *node) {
+// interruptRejoin isolates the primary under load, so that it has WAL that the others lack.
+func interruptRejoin(c *cluster, primary *node) {
 	c.cut(primary, c.others(primary), 0)
 	c.sleep(100 * time.Millisecond)
 	c.hurry.Store(false)
 	successor := c.awaitPrimary(c.others(primary))
 	c.heal()
-	c.interruptCopy("pg_rewind", primary, successor, 400*time.Millisecond)
+	c.interruptCopy(primary, successor)
 }
 
 // ---------------------------------------------------------------- replacing a node
@@ -402,6 +399,6 @@ func interruptClone(c *cluster, victim *node) {
 		defer close(admitted)
 		c.onPrimary(call)
 	}()
-	c.interruptCopy("pg_basebackup", victim, source, time.Second)
+	c.interruptCopy(victim, source)
 	<-admitted
 }

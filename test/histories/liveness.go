@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// A former primary starts as a standby, restarts to rewind, may find that unsafe, and restarts to install a clone. The limits
+	// A former primary starts as a standby, and restarts to install a clone. It may have to discard that and clone again. The limits
 	// allow for one more round of that, since the primary can still change meanwhile.
 	restartLimit = 8
 	copyLimit    = 4
@@ -22,8 +22,28 @@ type attempts struct{ restarts, copies int }
 func (n *node) attempts() attempts {
 	return attempts{
 		restarts: n.log.count("LOG:  starting PostgreSQL") + n.log.count("all server processes terminated; reinitializing"),
-		copies:   n.log.count("paxoskv is restarting the server to rewind it") + n.log.count("paxoskv is cloning the primary"),
+		copies:   n.log.count(cloningMessage),
 	}
+}
+
+// These are all the reasons for a clone other than WAL that has diverged. No ordinary fault causes any of them.
+var otherCloneReasons = []string{
+	"This node's recovery keeps failing.",
+	"This node does not have the cluster's data.",
+	"This node has lost WAL that it once had.",
+	"The primary no longer has the WAL that this node needs.",
+}
+
+// explainedClones returns how many clones an ordinary fault may have cost the node since its log was last examined.
+func (n *node) explainedClones(mayDiverge bool) int {
+	diverged := 0
+	if mayDiverge {
+		diverged = n.log.count(cloningMessage)
+		for _, reason := range otherCloneReasons {
+			diverged -= n.log.count("DETAIL:  " + reason)
+		}
+	}
+	return max(diverged, 0) + n.log.count(unsafeCopyMessage)
 }
 
 // boundAttempts runs the steps of a recovery, and notes each node that exceeds a limit meanwhile.

@@ -19,12 +19,9 @@ import (
 )
 
 const (
-	rewoundMessage = "paxoskv has rewound the data directory"
-	clonedMessage  = "paxoskv has replaced the data directory with a clone"
-	// A node has to clone, even after an ordinary fault, if a lost transaction spanned the last common checkpoint, or if a
-	// tablespace has been dropped and created again in the same directory.
-	unsafeRewindMessage = "paxoskv cannot rewind the data directory\n"
-	// The same holds if the primary has copied a database's files since the last common checkpoint.
+	cloningMessage = "paxoskv is cloning the primary"
+	clonedMessage  = "paxoskv has replaced the data directory"
+	// A node has to clone again if the primary has copied a database's files during its clone.
 	unsafeCopyMessage = "paxoskv cannot replay the copy of a database"
 	// A later clone would erase a difference, so the files are also compared after every so many faults.
 	comparisonInterval = 5
@@ -41,12 +38,12 @@ type physicalRun struct {
 	passed, failed                                 int
 }
 
-// examineLogs counts the rejoins since the last call, and collects the alarms that the fault does not explain.
-func (r *physicalRun) examineLogs(occasion string, explains *regexp.Regexp) (rewinds, clones int) {
+// examineLogs counts the clones since the last call, and collects the alarms that the fault does not explain.
+func (r *physicalRun) examineLogs(occasion string, explains *regexp.Regexp) (clones int) {
 	var unexplained strings.Builder
 	for _, n := range r.nodes {
 		text := n.log.takeLines()
-		rewinds, clones = rewinds+strings.Count(text, rewoundMessage), clones+strings.Count(text, clonedMessage)
+		clones += strings.Count(text, clonedMessage)
 		for line := range strings.Lines(text) {
 			if explains == nil || !explains.MatchString(line) {
 				unexplained.WriteString(line)
@@ -58,7 +55,7 @@ func (r *physicalRun) examineLogs(occasion string, explains *regexp.Regexp) (rew
 	if err := execute(command); err != nil {
 		r.alarms = append(r.alarms, fmt.Errorf("during %s: %w", occasion, err))
 	}
-	return rewinds, clones
+	return clones
 }
 
 // strike runs one fault, from a whole cluster to a whole cluster. A burst of load ensures that it meets commits in flight.
@@ -72,23 +69,23 @@ func (r *physicalRun) strike(number int, f fault) effect {
 	r.hurry.Store(true)
 	r.sleep(60*time.Millisecond + r.upTo(60*time.Millisecond))
 	r.note("%s", occasion)
-	since := r.history.now()
+	since, term := r.history.now(), r.term
 	f.strike(r.cluster, victim)
 	r.hurry.Store(false)
 	r.boundAttempts(r.awaitWhole)
 
 	e := effect{Fault: f.name, Pause: r.history.longestPause(since), Duration: time.Duration(r.history.now() - since)}
-	unsafeRewinds := 0
+	// Only a new timeline can leave a node with WAL that the primary lacks.
+	mayDiverge := r.term != term && !f.isClean
 	for _, n := range r.nodes {
-		unsafeRewinds += n.log.count(unsafeRewindMessage) + n.log.count(unsafeCopyMessage)
+		if !f.mayClone && n.log.count(clonedMessage) > n.explainedClones(mayDiverge) {
+			r.needlessClones = append(r.needlessClones, fmt.Errorf("%v was cloned after %s", n, occasion))
+		}
 		if err := n.checkForeignFiles(); err != nil {
 			r.lostFiles = append(r.lostFiles, fmt.Errorf("after %s: %w", occasion, err))
 		}
 	}
-	e.Rewinds, e.Clones = r.examineLogs(occasion, f.explains)
-	if e.Clones > unsafeRewinds && !f.mayClone {
-		r.needlessClones = append(r.needlessClones, fmt.Errorf("a node was cloned after %s", occasion))
-	}
+	e.Clones = r.examineLogs(occasion, f.explains)
 	r.note("%s ends: %+v", occasion, e)
 	return e
 }
@@ -171,7 +168,7 @@ func (r *physicalRun) judgeAll() {
 		fmt.Sprintf("at most %d and %d", r.mostAttempts.restarts, r.mostAttempts.copies), errors.Join(r.excesses...))
 	r.kill(r.nodes...)
 	r.examineLogs("the final checks", nil)
-	r.report("no ordinary fault needs a clone", "", errors.Join(r.needlessClones...))
+	r.report("after an ordinary fault, only a node that has diverged clones", "", errors.Join(r.needlessClones...))
 	r.report("the logs have no unexplained alarm", "", errors.Join(r.alarms...))
 	r.report("foreign files survive", "", errors.Join(r.lostFiles...))
 	detail, err := r.tally.judge()
@@ -190,7 +187,7 @@ func (r *physicalRun) run(kinds []fault, count int) {
 	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.attempts().restarts > 1 && n.attempts().copies > 0 }) {
 		r.fail(errors.New("the logs report no restart for a clone of the seed"))
 	}
-	if _, clones := r.examineLogs("the setup", nil); clones < len(r.nodes)-1 {
+	if clones := r.examineLogs("the setup", nil); clones < len(r.nodes)-1 {
 		r.fail(fmt.Errorf("the logs report %d clones of the seed", clones))
 	}
 	r.strikeAll(kinds, count)

@@ -14,10 +14,10 @@ import (
 )
 
 type effect struct {
-	Fault           string
-	Pause           time.Duration // the longest time without an acknowledged write
-	Duration        time.Duration // until the cluster was whole again
-	Rewinds, Clones int
+	Fault    string
+	Pause    time.Duration // the longest time without an acknowledged write
+	Duration time.Duration // until the cluster was whole again
+	Clones   int
 }
 
 // longestPause measures from that time to the last write.
@@ -39,20 +39,20 @@ func printRow(table io.Writer, name string, effects []effect) {
 		return
 	}
 	var pauses, durations []float64
-	rewinds, clones := 0, 0
+	clones := 0
 	for _, e := range effects {
 		pauses, durations = append(pauses, e.Pause.Seconds()), append(durations, e.Duration.Seconds())
-		rewinds, clones = rewinds+e.Rewinds, clones+e.Clones
+		clones += e.Clones
 	}
 	slices.Sort(pauses)
 	slices.Sort(durations)
 	median := func(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2 }
-	fmt.Fprintf(table, "%s\t%d\t%.2f s\t%.2f s\t%.1f s\t%d\t%d\n", name, len(effects), median(pauses), slices.Max(pauses), median(durations), rewinds, clones)
+	fmt.Fprintf(table, "%s\t%d\t%.2f s\t%.2f s\t%.1f s\t%d\n", name, len(effects), median(pauses), slices.Max(pauses), median(durations), clones)
 }
 
 func printEffects(effects []effect) {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "fault\tcount\tmedian pause\tlongest pause\tmedian until whole\trewinds\tclones")
+	fmt.Fprintln(table, "fault\tcount\tmedian pause\tlongest pause\tmedian until whole\tclones")
 	for _, f := range faults {
 		printRow(table, f.name, slices.DeleteFunc(slices.Clone(effects), func(e effect) bool { return e.Fault != f.name }))
 	}
