@@ -45,8 +45,12 @@ func (r *physicalRun) examineLogs(occasion string, explains *regexp.Regexp) (clo
 		text := n.log.takeLines()
 		clones += strings.Count(text, clonedMessage)
 		for line := range strings.Lines(text) {
-			if explains == nil || !explains.MatchString(line) {
-				unexplained.WriteString(line)
+			if explains != nil && explains.MatchString(line) {
+				continue
+			}
+			unexplained.WriteString(line)
+			if isUnexpectedWarning(line) {
+				r.alarms = append(r.alarms, fmt.Errorf("during %s, on %v: %s", occasion, n, strings.TrimSpace(line)))
 			}
 		}
 	}
@@ -186,6 +190,9 @@ func (r *physicalRun) run(kinds []fault, count int) {
 	// The first clones prove that the messages are still recognized.
 	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.attempts().restarts > 1 && n.attempts().copies > 0 }) {
 		r.fail(errors.New("the logs report no restart for a clone of the seed"))
+	}
+	if !r.nodes[0].log.has(startupPrefix + "LOG:") {
+		r.fail(errors.New("the logs do not identify the startup process"))
 	}
 	if clones := r.examineLogs("the setup", nil); clones < len(r.nodes)-1 {
 		r.fail(fmt.Errorf("the logs report %d clones of the seed", clones))
