@@ -101,8 +101,18 @@ func (t *tally) judge() (string, error) {
 	return fmt.Sprintf("%d tasks, of %d kinds out of %d", successes, kinds, all), errors.Join(problems...)
 }
 
-// churn runs tasks until the context ends, each after a random pause up to the limit. A connection serves several of them.
-func (c *cluster) churn(until context.Context, tasks []string, pause time.Duration, conninfo func() string) {
+func runTask(ctx context.Context, conn *pgx.Conn, task string) error {
+	for statement := range strings.Lines(task) {
+		if _, err := conn.Exec(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepRunning runs steps until the context ends, each after a random pause up to the limit. A connection serves several of them,
+// but none after an error.
+func (c *cluster) keepRunning(until context.Context, pause time.Duration, conninfo func() string, step func(context.Context, *pgx.Conn) error) {
 	var conn *pgx.Conn
 	for sleep(until, rand.N(pause)); until.Err() == nil; sleep(until, rand.N(pause)) {
 		ctx, cancel := context.WithTimeout(c.ctx, clientPatience)
@@ -111,13 +121,7 @@ func (c *cluster) churn(until context.Context, tasks []string, pause time.Durati
 			conn, err = pgx.Connect(ctx, conninfo())
 		}
 		if err == nil {
-			task := tasks[rand.IntN(len(tasks))]
-			for statement := range strings.Lines(task) {
-				if _, err = conn.Exec(ctx, statement); err != nil {
-					break
-				}
-			}
-			c.tally.add(task, err)
+			err = step(ctx, conn)
 		}
 		if conn != nil && (err != nil || rand.IntN(8) == 0) {
 			_ = conn.Close(ctx)
@@ -130,21 +134,34 @@ func (c *cluster) churn(until context.Context, tasks []string, pause time.Durati
 	}
 }
 
+func (c *cluster) churn(until context.Context, tasks []string, pause time.Duration, conninfo func() string) {
+	c.keepRunning(until, pause, conninfo, func(ctx context.Context, conn *pgx.Conn) error {
+		task := tasks[rand.IntN(len(tasks))]
+		err := runTask(ctx, conn, task)
+		c.tally.add(task, err)
+		return err
+	})
+}
+
+// anyConninfo reaches the primary through a random voter.
+func (c *cluster) anyConninfo() string {
+	return c.nodes[rand.IntN(len(c.nodes))].conninfo("app", "app")
+}
+
 func (c *cluster) startChurn(until context.Context, all *sync.WaitGroup) {
 	var hosts []string
 	for _, n := range c.nodes {
 		hosts = append(hosts, n.address())
 	}
-	relayed := func() string { return c.nodes[rand.IntN(len(c.nodes))].conninfo("app", "app") }
 	// The last value of a keyword counts. A superuser's session is not relayed, so it has to find the primary.
 	direct := func(options string) func() string {
 		return func() string {
 			first := rand.IntN(len(hosts))
-			return fmt.Sprintf("%s host=%s,%s connect_timeout=1 %s", relayed(), hosts[first], strings.Join(hosts, ","), options)
+			return fmt.Sprintf("%s host=%s,%s connect_timeout=1 %s", c.anyConninfo(), hosts[first], strings.Join(hosts, ","), options)
 		}
 	}
-	all.Go(func() { c.churn(until, writeTasks, time.Second, relayed) })
-	all.Go(func() { c.churn(until, longTasks, 8*time.Second, relayed) })
+	all.Go(func() { c.churn(until, writeTasks, time.Second, c.anyConninfo) })
+	all.Go(func() { c.churn(until, longTasks, 8*time.Second, c.anyConninfo) })
 	all.Go(func() {
 		c.churn(until, maintenanceTasks, 2*time.Second, direct("user=postgres target_session_attrs=primary"))
 	})

@@ -30,10 +30,13 @@ type cluster struct {
 	tally   tally
 	fresh   freshReads
 	journal *os.File
-	nodes   []*node
+	nodes   []*node // the voters, which the faults strike
+	replica *node
 	primary *node // as of the last time that the cluster was whole
 	term    int   // likewise
 	tls     bool
+
+	replicaReads replicaReads
 
 	hurry        atomic.Bool // the clients do not pause between transactions
 	dropped      []string    // the router's rules
@@ -54,7 +57,7 @@ func (c *cluster) check(err error) {
 func (c *cluster) note(format string, arguments ...any) {
 	line := fmt.Sprintf("%s [harness] %s\n", time.Now().Format("2006-01-02 15:04:05.000 MST"), fmt.Sprintf(format, arguments...))
 	_, _ = c.journal.WriteString(line)
-	for _, n := range c.nodes {
+	for _, n := range c.members() {
 		_, _ = n.log.file.WriteString(line)
 	}
 }
@@ -81,6 +84,12 @@ func (c *cluster) await(what string, patience time.Duration, attempt func() erro
 	}
 }
 
+func (c *cluster) members() []*node { return append(slices.Clone(c.nodes), c.replica) }
+
+// followers are all members but the primary.
+func (c *cluster) followers() []*node { return append(c.others(c.primary), c.replica) }
+
+// others are the other voters.
 func (c *cluster) others(n *node) []*node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(other *node) bool { return other == n })
 }
@@ -108,19 +117,21 @@ func (c *cluster) initialize(n *node, membership string, isSeed bool) {
 
 func (c *cluster) form() {
 	var peers []string
-	for _, n := range c.nodes {
+	for _, n := range c.members() {
 		peers = append(peers, fmt.Sprintf("%d=%s", n.id, n.peerAddress()))
 	}
 	seed := c.pick(c.nodes)
 	c.check(seed.createArchive())
-	for _, n := range c.nodes {
+	for _, n := range c.members() {
 		c.check(n.plugIn())
 		c.initialize(n, fmt.Sprintf("paxoskv.peers = '%s'\n", strings.Join(peers, ",")), n == seed)
 	}
-	c.start(c.nodes...)
+	c.start(c.members()...)
 	c.await("the seed to accept writes", recoveryPatience, func() error {
 		return seed.administer(c.ctx, "postgres", "CREATE EXTENSION IF NOT EXISTS paxoskv")
 	})
+	c.awaitStreaming()
+	c.onPrimary(fmt.Sprintf("SELECT paxos_alter_node(%d, voter => false)", c.replica.id))
 	if c.awaitStreaming(); c.ctx.Err() != nil {
 		return
 	}
@@ -164,7 +175,7 @@ func (c *cluster) findPrimary(nodes []*node) (*node, nodeState, error) {
 	return nil, nodeState{}, errors.Join(problems...)
 }
 
-// checkStreaming succeeds if all nodes agree on the primary and have replayed what it had flushed at the first attempt of its term.
+// checkStreaming succeeds if all members agree on the primary and have replayed what it had flushed at the first attempt of its term.
 func (c *cluster) checkStreaming(goal *nodeState) error {
 	primary, current, err := c.findPrimary(c.nodes)
 	if err != nil {
@@ -173,7 +184,7 @@ func (c *cluster) checkStreaming(goal *nodeState) error {
 	if goal.term != current.term {
 		*goal = current
 	}
-	for _, n := range c.nodes {
+	for _, n := range c.members() {
 		s, err := n.state(c.ctx)
 		if err != nil {
 			return err
@@ -211,7 +222,7 @@ func (c *cluster) awaitWrite(since int64) {
 	})
 }
 
-// awaitWhole waits until every node has served a new commit and follows the primary.
+// awaitWhole waits until every voter has served a new commit, and every member follows the primary.
 func (c *cluster) awaitWhole() {
 	var goal nodeState
 	since := c.history.now()

@@ -227,7 +227,7 @@ func cutSomeLinks(c *cluster, victim *node) {
 
 // losePower cuts the links first, because a machine without power does not close its connections.
 func losePower(c *cluster, victim *node) {
-	c.cut(victim, c.others(victim), 0)
+	c.cut(victim, append(c.others(victim), c.replica), 0)
 	c.kill(victim)
 	c.check(victim.loseUnflushedWrites())
 	c.hold()
@@ -362,7 +362,7 @@ func interruptRejoin(c *cluster, primary *node) {
 func (c *cluster) wipe(victim *node) (call string) {
 	oldID := victim.id
 	if c.random.IntN(2) == 0 {
-		victim.id = len(c.nodes) + c.replacements
+		victim.id = len(c.members()) + c.replacements
 	}
 	c.kill(victim)
 	c.note("replacing node %d with node %d on %v", oldID, victim.id, victim)

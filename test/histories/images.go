@@ -108,7 +108,7 @@ func (n *node) readCatalogs(ctx context.Context) (map[string]relation, error) {
 // takeImages makes all nodes write their buffers at the same checkpoint. The primary's image is the first.
 func (c *cluster) takeImages() ([]*image, error) {
 	var images []*image
-	for _, n := range append([]*node{c.primary}, c.others(c.primary)...) {
+	for _, n := range append([]*node{c.primary}, c.followers()...) {
 		if err := n.administer(c.ctx, "postgres", "CHECKPOINT"); err != nil {
 			return nil, err
 		}
@@ -116,7 +116,7 @@ func (c *cluster) takeImages() ([]*image, error) {
 			c.awaitStreaming()
 		}
 	}
-	for _, n := range append([]*node{c.primary}, c.others(c.primary)...) {
+	for _, n := range append([]*node{c.primary}, c.followers()...) {
 		taken, err := n.readImage()
 		if err != nil {
 			return nil, fmt.Errorf("could not read the files of %v: %w", n, err)

@@ -16,6 +16,8 @@ import (
 // Conflicts are judged by table, so the lists are spread over several; ./run creates them.
 const listTables = 3
 
+func listName(age, table int) string { return fmt.Sprintf("list %d %d", age, table) }
+
 // transaction reads a list at most once, and before it appends to it.
 type transaction struct {
 	called, returned int64
@@ -34,7 +36,7 @@ func (t *transaction) perform(ctx context.Context, conn *pgx.Conn, age int) erro
 	}
 	defer func() { _ = block.Rollback(ctx) }()
 	for _, table := range rand.Perm(listTables)[:1+rand.IntN(2)] {
-		name, action := fmt.Sprintf("list %d %d", age, table), rand.IntN(3)
+		name, action := listName(age, table), rand.IntN(3)
 		if action != 0 {
 			var items []int
 			query := fmt.Sprintf("SELECT coalesce((SELECT items FROM replicated.lists_%d WHERE name = $1), '{}')", table)

@@ -1,5 +1,5 @@
-// The load on a cluster in physical mode. Each node has one client for lists, in the application's database, and one for keys.
-// The other clients are in churn.go and fresh.go. The load is light except just before a fault.
+// The load on a cluster in physical mode. Each voter has one client for lists, in the application's database, and one for keys.
+// The other clients have files of their own. The load is light except just before a fault.
 
 package main
 
@@ -57,6 +57,7 @@ func (c *cluster) startLoad() (stop func()) {
 		}
 	}
 	c.startChurn(ctx, &all)
+	c.startReplicaReads(ctx, &all)
 	return func() {
 		cancel()
 		all.Wait()

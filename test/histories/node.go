@@ -24,7 +24,7 @@ listen_addresses = '*'
 unix_socket_directories = '/dev/shm'
 log_line_prefix = '%m [%p] %b '
 jit = off
-max_connections = 50
+max_connections = 60
 max_worker_processes = 22
 shared_buffers = 8MB
 min_wal_size = 4MB
@@ -102,6 +102,11 @@ func (n *node) peerAddress() string { return fmt.Sprintf("%s:%d", n.address(), p
 
 func (n *node) conninfo(user, database string) string {
 	return fmt.Sprintf("host=%s port=%d user=%s dbname=%s sslmode=prefer", n.address(), sqlPort, user, database)
+}
+
+// localConninfo is for a session that stays on the node.
+func (n *node) localConninfo() string {
+	return n.conninfo("app", "app") + " connect_timeout=1 paxoskv.relay=off"
 }
 
 func (n *node) hasWALVolume() bool { return n.number%2 == 0 }

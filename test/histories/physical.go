@@ -41,7 +41,7 @@ type physicalRun struct {
 // examineLogs counts the clones since the last call, and collects the alarms that the fault does not explain.
 func (r *physicalRun) examineLogs(occasion string, explains *regexp.Regexp) (clones int) {
 	var unexplained strings.Builder
-	for _, n := range r.nodes {
+	for _, n := range r.members() {
 		text := n.log.takeLines()
 		clones += strings.Count(text, clonedMessage)
 		for line := range strings.Lines(text) {
@@ -81,7 +81,7 @@ func (r *physicalRun) strike(number int, f fault) effect {
 	e := effect{Fault: f.name, Pause: r.history.longestPause(since), Duration: time.Duration(r.history.now() - since)}
 	// Only a new timeline can leave a node with WAL that the primary lacks.
 	mayDiverge := r.term != term && !f.isClean
-	for _, n := range r.nodes {
+	for _, n := range r.members() {
 		if !f.mayClone && n.log.count(clonedMessage) > n.explainedClones(mayDiverge) {
 			r.needlessClones = append(r.needlessClones, fmt.Errorf("%v was cloned after %s", n, occasion))
 		}
@@ -151,12 +151,22 @@ func (r *physicalRun) report(claim, detail string, err error) {
 	fmt.Printf("ok - %s\n", claim)
 }
 
+// judgeActivities expects each case to have occurred once the run has had every kind of fault.
+func (r *physicalRun) judgeActivities() {
+	isLong := !slices.ContainsFunc(faults, func(f fault) bool {
+		return !slices.ContainsFunc(r.effects, func(e effect) bool { return e.Fault == f.name })
+	})
+	detail, err := r.replicaReads.judge(isLong, listsRead)
+	r.report("the replica shows no row that the cluster later lacks", detail, err)
+}
+
 // judgeAll checks the histories even if the cluster is broken, but then without the last reads.
 func (r *physicalRun) judgeAll() {
 	if r.ctx.Err() == nil {
 		stuck := time.AfterFunc(5*recoveryPatience, func() { r.fail(errors.New("the final checks are stuck")) })
 		r.compareCopies()
 		r.report("all lists and keys can be read", "", r.readEverything())
+		r.check(r.primary.session(r.ctx, "app", "app", r.checkReplicaReads))
 		r.report("pg_amcheck finds nothing on any node", "", r.checkStructures())
 		detail, err := r.compareTables()
 		r.report("all nodes have equal tables", detail, err)
@@ -170,7 +180,7 @@ func (r *physicalRun) judgeAll() {
 	r.report("the cluster recovers from every fault by itself", fmt.Sprintf("%d faults", len(r.effects)), context.Cause(r.ctx))
 	r.report("each node serves again after few restarts and copies",
 		fmt.Sprintf("at most %d and %d", r.mostAttempts.restarts, r.mostAttempts.copies), errors.Join(r.excesses...))
-	r.kill(r.nodes...)
+	r.kill(r.members()...)
 	r.examineLogs("the final checks", nil)
 	r.report("after an ordinary fault, only a node that has diverged clones", "", errors.Join(r.needlessClones...))
 	r.report("the logs have no unexplained alarm", "", errors.Join(r.alarms...))
@@ -179,6 +189,7 @@ func (r *physicalRun) judgeAll() {
 	r.report("maintenance, long transactions and reads on standbys succeed", detail, err)
 	detail, err = r.fresh.judge()
 	r.report("fresh reads see every acknowledged commit", detail, err)
+	r.judgeActivities()
 	detail, err = r.judgeTransactions(len(r.effects))
 	r.report("transactions are strictly serializable", detail, err)
 	detail, err = r.judgeKeys(len(r.effects), r.output+"/keys.html")
@@ -194,7 +205,7 @@ func (r *physicalRun) run(kinds []fault, count int) {
 	if !r.nodes[0].log.has(startupPrefix + "LOG:") {
 		r.fail(errors.New("the logs do not identify the startup process"))
 	}
-	if clones := r.examineLogs("the setup", nil); clones < len(r.nodes)-1 {
+	if clones := r.examineLogs("the setup", nil); clones < len(r.members())-1 {
 		r.fail(fmt.Errorf("the logs report %d clones of the seed", clones))
 	}
 	r.strikeAll(kinds, count)
@@ -232,7 +243,7 @@ func runPhysical(arguments []string) error {
 	flags.StringVar(&r.output, "output", "", "the directory for logs and results")
 	flags.StringVar(&r.checkLogs, "check-logs", "", "the path of tools/check-logs")
 	flags.BoolVar(&r.tls, "tls", false, "encrypt all connections")
-	nodes, count := flags.Int("nodes", 3, "the number of nodes"), flags.Int("faults", 0, "the number of faults")
+	nodes, count := flags.Int("nodes", 3, "the number of voters"), flags.Int("faults", 0, "the number of faults")
 	seed, only := flags.Uint64("seed", 0, "selects the faults"), flags.String("only", "", "the kinds of faults")
 	_ = flags.Parse(arguments)
 	if os.Getpid() != 1 {
@@ -247,13 +258,14 @@ func runPhysical(arguments []string) error {
 	if r.journal, err = os.Create(r.output + "/faults.log"); err != nil {
 		return err
 	}
-	for number := 1; number <= *nodes; number++ {
+	for number := 1; number <= *nodes+1; number++ {
 		n := &node{machine: machine{place, number}, id: number, log: &serverLog{}}
 		if n.log.file, err = os.Create(fmt.Sprintf("%s/%v.log", r.output, n)); err != nil {
 			return err
 		}
 		r.nodes = append(r.nodes, n)
 	}
+	r.nodes, r.replica = r.nodes[:*nodes], r.nodes[*nodes]
 	if r.run(kinds, *count); r.failed > 0 {
 		os.Exit(1)
 	}

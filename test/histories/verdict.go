@@ -96,7 +96,7 @@ func (c *cluster) checkStructures() error {
 	}
 	problems := []error{amcheck(c.primary, "--install-missing", "--parent-check")}
 	c.awaitStreaming()
-	for _, n := range c.others(c.primary) {
+	for _, n := range c.followers() {
 		problems = append(problems, amcheck(n))
 	}
 	return errors.Join(problems...)
@@ -129,7 +129,7 @@ func (c *cluster) compareDatabase(database string) (int, error) {
 	})}
 	c.awaitStreaming()
 	copies := map[*node]map[string]string{}
-	for _, n := range append(c.others(c.primary), c.primary) {
+	for _, n := range append(c.followers(), c.primary) {
 		copies[n], err = n.digests(c.ctx, database)
 		problems = append(problems, err)
 	}
