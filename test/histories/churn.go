@@ -60,6 +60,7 @@ var (
 	standbyTasks = []string{
 		"SELECT count(*) / pg_is_in_recovery()::int FROM ledger",
 		"SELECT count(*) / pg_is_in_recovery()::int FROM filler",
+		"SELECT count(*) / pg_is_in_recovery()::int FROM decisions",
 		"SELECT count(*) / pg_is_in_recovery()::int FROM (TABLE replicated.lists_0 UNION ALL TABLE replicated.lists_1) AS lists",
 	}
 )

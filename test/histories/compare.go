@@ -1,5 +1,5 @@
-// Compares the nodes' files, pages, commit logs and control files while the clients pause. Equal rows would not prove equal copies,
-// because a stale page or a wrong hint bit may show only after a later write or failover.
+// Compares the nodes' files, pages, visibility maps, prepared transactions, commit logs and control files while the clients pause.
+// Equal rows would not prove equal copies, because a stale page or a wrong hint bit may show only after a later write or failover.
 
 package main
 
@@ -20,8 +20,9 @@ import (
 const (
 	maskFunction = "CREATE FUNCTION mask_page(text, integer, bytea) RETURNS bytea STRICT LANGUAGE C AS '/srv/page_mask.so'"
 	// Autovacuum and the extension's workers go on writing, so a difference counts only if it is there at this many checkpoints in a row.
-	comparisonRounds = 10
-	shownDifferences = 20
+	comparisonRounds  = 10
+	shownDifferences  = 20
+	twoPhaseDirectory = "pg_twophase"
 )
 
 // comparison is one round.
@@ -35,6 +36,7 @@ type comparison struct {
 	changing    int              // the pages that were not compared
 	// A crash leaves the files of the relations and databases that were being created. PostgreSQL never removes or reads them.
 	unreferenced int
+	hasPrepared  bool
 }
 
 func (c *comparison) note(err error, place string, arguments ...any) {
@@ -122,8 +124,24 @@ func (c *comparison) compareFileLists(primary, other *image) {
 		}
 	}
 	for file := range other.files {
-		if !referenced[forkSuffix.ReplaceAllString(file, "")] && !slices.Contains(localFiles, path.Base(file)) {
+		if !referenced[forkSuffix.ReplaceAllString(file, "")] && !slices.Contains(localFiles, path.Base(file)) && path.Dir(file) != twoPhaseDirectory {
 			c.unreferenced++
+		}
+	}
+}
+
+// comparePrepared uses the files, because pg_prepared_xacts is always empty on a standby. A checkpoint or restartpoint writes one for each
+// prepared transaction, with the contents of its WAL record.
+func (c *comparison) comparePrepared(primary, other *image) {
+	for _, files := range []map[string][]byte{primary.files, other.files} {
+		for file := range files {
+			if path.Dir(file) != twoPhaseDirectory {
+				continue
+			}
+			c.hasPrepared = true
+			if !bytes.Equal(primary.files[file], other.files[file]) {
+				c.note(errors.New("the prepared transaction differs, or only one node has it"), "%s, %s", other.name, file)
+			}
 		}
 	}
 }
@@ -134,6 +152,7 @@ func (c *comparison) compare(primary, other *image) {
 		c.compareRelation(r, primary, other)
 	}
 	c.compareFileLists(primary, other)
+	c.comparePrepared(primary, other)
 	for field, expected := range primary.control {
 		if found := other.control[field]; found != expected {
 			c.note(fmt.Errorf("it is %q instead of %q", found, expected), "%s, pg_control, %s", other.name, field)

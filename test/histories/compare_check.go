@@ -35,6 +35,9 @@ var damages = []struct {
 		native.PutUint16(p[flagsOffset:], 0)
 		i.files[file+"_vm"] = slices.Repeat([]byte{1}, pageSize)
 	}},
+	{"an extra prepared transaction", "the prepared transaction", func(i *image, _ string, p page) {
+		i.files[twoPhaseDirectory+"/FFFFFFF0"] = p
+	}},
 	{"a lost commit", "pg_xact", func(i *image, _ string, _ page) { i.commitLog = nil }},
 	{"checksums that were turned on", "pg_control", func(i *image, _ string, _ page) { i.control["Data page checksum version"] = "2" }},
 }
@@ -50,7 +53,8 @@ func checkComparison(round *comparison, primary *image) error {
 	}
 	file := slices.Collect(maps.Keys(relations))[0]
 	for _, damage := range damages {
-		damaged := &image{"the damaged copy", map[string][]byte{file: slices.Clone(primary.files[file])}, maps.Clone(primary.control), primary.commitLog}
+		damaged := &image{"the damaged copy", maps.Clone(primary.files), maps.Clone(primary.control), primary.commitLog}
+		damaged.files[file] = slices.Clone(primary.files[file])
 		damage.apply(damaged, file, pageAt(damaged.files[file], 0))
 		trial := &comparison{relations: relations, mask: round.mask, end: round.end, redo: round.end, differences: map[string]error{}}
 		trial.compare(primary, damaged)

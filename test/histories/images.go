@@ -50,6 +50,7 @@ func (n *node) readImage() (*image, error) {
 		}
 	}
 	problems := []error{err, i.readTree(data+"/base", "base"), i.readTree(data+"/global", "global")}
+	problems = append(problems, i.readTree(data+"/"+twoPhaseDirectory, twoPhaseDirectory))
 	links, err := os.ReadDir(data + "/pg_tblspc")
 	problems = append(problems, err)
 	for _, link := range links {

@@ -33,7 +33,7 @@ var serverSchema = []string{
 }
 
 func applicationSchema() []string {
-	statements := append([]string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable}, churnSchema...)
+	statements := append([]string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable, decisionsTable}, churnSchema...)
 	statements = append(statements, counterSchema...)
 	for table := range listTables {
 		statements = append(statements, fmt.Sprintf("CREATE TABLE replicated.lists_%d (name text PRIMARY KEY, items int[] NOT NULL) TABLESPACE %s",
@@ -58,6 +58,7 @@ func (c *cluster) startLoad() (stop func()) {
 	}
 	c.startChurn(ctx, &all)
 	c.startReplicaReads(ctx, &all)
+	all.Go(func() { c.keepRunning(ctx, 500*time.Millisecond, c.anyConninfo, c.manageTransactions) })
 	return func() {
 		cancel()
 		all.Wait()

@@ -25,6 +25,7 @@ unix_socket_directories = '/dev/shm'
 log_line_prefix = '%m [%p] %b '
 jit = off
 max_connections = 60
+max_prepared_transactions = 10
 max_worker_processes = 22
 shared_buffers = 8MB
 min_wal_size = 4MB

@@ -89,7 +89,12 @@ func (r *physicalRun) strike(number int, f fault) effect {
 			r.lostFiles = append(r.lostFiles, fmt.Errorf("after %s: %w", occasion, err))
 		}
 	}
-	e.Clones = r.examineLogs(occasion, f.explains)
+	if e.Clones = r.examineLogs(occasion, f.explains); e.Clones > 0 {
+		r.manager.countIfHeld(since, heldOverClone)
+	}
+	if r.term != term {
+		r.manager.countIfHeld(since, heldOverFailover)
+	}
 	r.note("%s ends: %+v", occasion, e)
 	return e
 }
@@ -105,6 +110,9 @@ func (r *physicalRun) compareCopies() {
 	if round != nil {
 		r.comparisons, r.pages, r.changing = r.comparisons+1, r.pages+round.pages, r.changing+round.changing
 		r.unreferenced = max(r.unreferenced, round.unreferenced)
+		if round.hasPrepared {
+			r.manager.count(heldOverCompare)
+		}
 	}
 }
 
@@ -158,6 +166,8 @@ func (r *physicalRun) judgeActivities() {
 	})
 	detail, err := r.replicaReads.judge(isLong, listsRead)
 	r.report("the replica shows no row that the cluster later lacks", detail, err)
+	detail, err = r.manager.judge(isLong, preparedCommit, preparedRollback, heldOverFailover, heldOverClone, heldOverCompare)
+	r.report("prepared transactions last until they are finished, and end as decided", detail, err)
 }
 
 // judgeAll checks the histories even if the cluster is broken, but then without the last reads.
@@ -165,6 +175,9 @@ func (r *physicalRun) judgeAll() {
 	if r.ctx.Err() == nil {
 		stuck := time.AfterFunc(5*recoveryPatience, func() { r.fail(errors.New("the final checks are stuck")) })
 		r.compareCopies()
+		r.await("the prepared transactions to be finished", failoverPatience, func() error {
+			return r.primary.session(r.ctx, "app", "app", r.finishAll)
+		})
 		r.report("all lists and keys can be read", "", r.readEverything())
 		r.check(r.primary.session(r.ctx, "app", "app", r.checkReplicaReads))
 		r.report("pg_amcheck finds nothing on any node", "", r.checkStructures())
