@@ -5,6 +5,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -82,7 +83,9 @@ func (c *comparison) compareRelation(r relation, primary, other *image) {
 		c.note(errors.New("the file is missing"), "%s, %s (%s)", other.name, file, r.Name)
 		return
 	}
-	for block := range max(len(expected), len(found)) / pageSize {
+	primaryMap, otherMap := visibilityBits(primary.files[file+"_vm"]), visibilityBits(other.files[file+"_vm"])
+	// A bit beyond the end of the table would be wrong as soon as the table grows.
+	for block := range max(len(expected)/pageSize, len(found)/pageSize, 4*len(otherMap)) {
 		p := pageAt(found, block)
 		if c.isChanging(p) || c.isChanging(pageAt(expected, block)) {
 			c.changing++
@@ -90,7 +93,11 @@ func (c *comparison) compareRelation(r relation, primary, other *image) {
 		}
 		err := c.comparePage(r, block, pageAt(expected, block), p)
 		if r.ResourceManager == "heap" {
-			err = errors.Join(err, p.checkHints(primary.commitLog), p.checkVisibility(other.files[file+"_vm"], block))
+			// The maps may differ, because a cleared bit can reach the disk before a crash loses its WAL. But a bit that either node
+			// has must be true of both pages, since a primary clears the others' bits only if its own page is all-visible.
+			bits := twoBits(primaryMap, block) | twoBits(otherMap, block)
+			err = errors.Join(err, p.checkHints(primary.commitLog),
+				cmp.Or(p.checkVisibility(bits, primary.commitLog), pageAt(expected, block).checkVisibility(bits, primary.commitLog)))
 		}
 		c.note(err, "%s, %s (%s), block %d", other.name, file, r.Name, block)
 		if other != primary {

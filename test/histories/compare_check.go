@@ -33,13 +33,34 @@ var damages = []struct {
 	}},
 	{"a wrong visibility bit", "the visibility map", func(i *image, file string, p page) {
 		native.PutUint16(p[flagsOffset:], 0)
-		i.files[file+"_vm"] = slices.Repeat([]byte{1}, pageSize)
+		i.files[file+"_vm"] = visibilityMap(0b01)
+	}},
+	{"a visibility bit beyond the end", "block 1: the visibility map", func(i *image, file string, _ page) {
+		i.files[file+"_vm"] = visibilityMap(0b01_00)
+	}},
+	{"an aborted row on an all-visible page", "is not visible", func(i *image, file string, p page) {
+		native.PutUint16(p[flagsOffset:], allVisible)
+		native.PutUint32(p.tuples()[0], 1<<30)
+		native.PutUint16(p.tuples()[0][infomaskOffset:], xmaxInvalid)
+		i.files[file+"_vm"] = visibilityMap(0b01)
+	}},
+	{"a wrong all-frozen bit", "is not frozen", func(i *image, file string, p page) {
+		native.PutUint16(p[flagsOffset:], allVisible)
+		native.PutUint16(p.tuples()[0][infomaskOffset:], xmaxInvalid)
+		i.files[file+"_vm"] = visibilityMap(0b11)
 	}},
 	{"an extra prepared transaction", "the prepared transaction", func(i *image, _ string, p page) {
 		i.files[twoPhaseDirectory+"/FFFFFFF0"] = p
 	}},
 	{"a lost commit", "pg_xact", func(i *image, _ string, _ page) { i.commitLog = nil }},
 	{"checksums that were turned on", "pg_control", func(i *image, _ string, _ page) { i.control["Data page checksum version"] = "2" }},
+}
+
+// visibilityMap takes the entries of the first four blocks.
+func visibilityMap(entries byte) []byte {
+	file := make([]byte, pageSize)
+	file[pageHeaderSize] = entries
+	return file
 }
 
 // specimenTable is written once, when the cluster has formed.

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 )
@@ -23,12 +24,14 @@ const (
 	xmaxLockOnly   = 0x0080
 	xminCommitted  = 0x0100
 	xminInvalid    = 0x0200
+	xminFrozen     = xminCommitted | xminInvalid
 	xmaxCommitted  = 0x0400
 	xmaxInvalid    = 0x0800
 	xmaxIsMulti    = 0x1000
 
 	firstNormalXID  = 3
 	statusCommitted = 1
+	allFrozenBit    = 2
 )
 
 var native = binary.NativeEndian
@@ -100,13 +103,30 @@ func (p page) checkHints(log commitLog) error {
 	return nil
 }
 
-// checkVisibility returns an error if the visibility map has a bit for a heap page that is not all-visible. The maps of two nodes may
-// differ, because a cleared bit can reach the disk before its WAL does. That is harmless, but a wrongly set bit is not.
-func (p page) checkVisibility(visibilityMap []byte, block int) error {
-	const blocksPerPage = (pageSize - pageHeaderSize) * 4
-	bits := twoBits(pageAt(visibilityMap, block/blocksPerPage)[pageHeaderSize:], block%blocksPerPage)
-	if bits != 0 && native.Uint16(p[flagsOffset:])&allVisible == 0 {
+// visibilityBits returns the entries of a visibility map up to the last one that is set. No table here needs a second page of them.
+func visibilityBits(file []byte) []byte {
+	return bytes.TrimRight(pageAt(file, 0)[pageHeaderSize:], "\x00")
+}
+
+// checkVisibility returns an error unless the bits of a visibility map are true of a heap page. It allows a frozen row to be locked,
+// because the primary logs that it has cleared the all-frozen bit only if its own map had it.
+func (p page) checkVisibility(bits byte, log commitLog) error {
+	if bits == 0 {
+		return nil
+	}
+	if native.Uint16(p[flagsOffset:])&allVisible == 0 {
 		return fmt.Errorf("the visibility map has the bits %02b, but the page is not all-visible", bits)
+	}
+	for _, tuple := range p.tuples() {
+		xmin, xmax, infomask := native.Uint32(tuple), native.Uint32(tuple[xmaxOffset:]), native.Uint16(tuple[infomaskOffset:])
+		isFrozen := xmin < firstNormalXID || infomask&xminFrozen == xminFrozen
+		isDeleted := infomask&(xmaxLockOnly|xmaxIsMulti|xmaxInvalid) == 0 && log.hasCommitted(xmax)
+		if isDeleted || (!isFrozen && !log.hasCommitted(xmin)) {
+			return fmt.Errorf("an all-visible page has a row that is not visible: infomask %#04x, xmin %d, xmax %d", infomask, xmin, xmax)
+		}
+		if bits&allFrozenBit != 0 && !isFrozen {
+			return fmt.Errorf("an all-frozen page has a row that is not frozen: infomask %#04x, xmin %d", infomask, xmin)
+		}
 	}
 	return nil
 }
