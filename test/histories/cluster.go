@@ -37,6 +37,7 @@ type cluster struct {
 	tls     bool
 
 	replicaReads replicaReads
+	bulk         activity
 	manager      manager
 
 	hurry        atomic.Bool // the clients do not pause between transactions

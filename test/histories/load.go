@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,7 +35,7 @@ var serverSchema = []string{
 
 func applicationSchema() []string {
 	statements := append([]string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable, decisionsTable}, churnSchema...)
-	statements = append(statements, counterSchema...)
+	statements = slices.Concat(statements, counterSchema, bulkSchema)
 	for table := range listTables {
 		statements = append(statements, fmt.Sprintf("CREATE TABLE replicated.lists_%d (name text PRIMARY KEY, items int[] NOT NULL) TABLESPACE %s",
 			table, []string{"pg_default", "space"}[table%2]))
@@ -58,6 +59,7 @@ func (c *cluster) startLoad() (stop func()) {
 	}
 	c.startChurn(ctx, &all)
 	c.startReplicaReads(ctx, &all)
+	c.startBulk(ctx, &all)
 	all.Go(func() { c.keepRunning(ctx, 500*time.Millisecond, c.anyConninfo, c.manageTransactions) })
 	return func() {
 		cancel()

@@ -102,6 +102,7 @@ func (r *physicalRun) strike(number int, f fault) effect {
 // compareCopies needs the clients to have stopped.
 func (r *physicalRun) compareCopies() {
 	round, err := r.compareFiles()
+	r.compareAllScans()
 	if err != nil {
 		err = fmt.Errorf("after fault %d: %w", len(r.effects), err)
 		r.note("%v", err)
@@ -168,6 +169,8 @@ func (r *physicalRun) judgeActivities() {
 	r.report("the replica shows no row that the cluster later lacks", detail, err)
 	detail, err = r.manager.judge(isLong, preparedCommit, preparedRollback, heldOverFailover, heldOverClone, heldOverCompare)
 	r.report("prepared transactions last until they are finished, and end as decided", detail, err)
+	detail, err = r.bulk.judge(isLong, loadAfterTruncate, loadAfterVacuum, loadRolledBack, scansCompared)
+	r.report("index-only and sequential scans agree after bulk loads", detail, err)
 }
 
 // judgeAll checks the histories even if the cluster is broken, but then without the last reads.
