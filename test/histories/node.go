@@ -127,6 +127,7 @@ func (n *node) initialize(settings string, isSeed bool) error {
 	settings = fmt.Sprintf("%spaxoskv.node_id = %d\n%s", commonSettings+archiveSettings, n.id, settings)
 	return shell(`cd "$1"
 		printf %s "$2" >>postgresql.conf
+		if [ "$(cat PG_VERSION)" -ge 17 ]; then echo 'summarize_wal = on' >>postgresql.conf; fi
 		printf %s "$3" >pg_hba.conf
 		if [ "$4" = false ]; then touch paxoskv_replace.signal; chown --reference=. paxoskv_replace.signal; fi
 		sync -f .`, n.outside(dataPath), settings, hostRules, strconv.FormatBool(isSeed))

@@ -188,6 +188,8 @@ func (r *physicalRun) judgeAll() {
 		r.report("all nodes have equal tables", detail, err)
 		detail, err = r.checkArchive()
 		r.report("the WAL archive has no gap", detail, err)
+		detail, err = r.checkSummaries()
+		r.report("all nodes summarize their WAL", detail, err)
 		stuck.Stop()
 	}
 	r.report("all nodes have equal files and pages",

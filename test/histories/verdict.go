@@ -157,3 +157,26 @@ func (c *cluster) compareTables() (string, error) {
 	extension, otherErr := c.compareDatabase("postgres")
 	return fmt.Sprintf("%d of the application, %d of the extension", application, extension), errors.Join(err, otherErr)
 }
+
+// checkSummaries requires the WAL summarizer of every member to get through the WAL that the primary has now.
+func (c *cluster) checkSummaries() (string, error) {
+	var version, files int
+	if err := c.primary.ask(c.ctx, "SELECT current_setting('server_version_num')::int", &version); err != nil || version < 170000 {
+		return "only from PostgreSQL 17 on", err
+	}
+	_, state, err := c.findPrimary(c.nodes)
+	if err != nil {
+		return "", err
+	}
+	// A summary ends at a checkpoint.
+	c.onPrimary("CHECKPOINT")
+	query := fmt.Sprintf("SELECT count(*), coalesce(max(end_lsn) - '0/0' >= %d, false) FROM pg_available_wal_summaries()", state.position)
+	for _, n := range c.members() {
+		count, isCurrent := 0, false
+		if !c.watch(failoverPatience, func() bool { err = n.ask(c.ctx, query, &count, &isCurrent); return isCurrent }) {
+			return "", errors.Join(fmt.Errorf("the %d summaries of %v end before %v", count, n, lsn(state.position)), err)
+		}
+		files += count
+	}
+	return fmt.Sprintf("%d files", files), nil
+}
