@@ -47,6 +47,7 @@ var faults = []fault{
 	{name: "clock-jump", strike: jumpClock, victim: anyNode},
 	{name: "kill-two", strike: killTwo, victim: thePrimary, mayClone: true},
 	{name: "kill-winner", strike: killWinner, victim: thePrimary, needsHealthy: true, mayClone: true},
+	{name: "kill-in-election", strike: killInElection, victim: thePrimary, needsHealthy: true, mayClone: true},
 	{name: "interrupt-rejoin", strike: interruptRejoin, victim: thePrimary, mayClone: true},
 	{name: "interrupt-clone", strike: interruptClone, victim: nextToReplace, mayClone: true},
 	{name: "replace", strike: replace, victim: nextToReplace, mayClone: true},
@@ -304,22 +305,61 @@ func killTwo(c *cluster, primary *node) {
 	c.start(primary, standby)
 }
 
-func killWinner(c *cluster, primary *node) {
-	c.kill(primary)
-	others, winner := c.others(primary), -1
+// awaitWinner returns the first of these nodes to log that step of its promotion. After a failure it returns any of them.
+func (c *cluster) awaitWinner(nodes []*node, message string) *node {
+	winner := -1
 	if !c.watch(failoverPatience, func() bool {
-		winner = slices.IndexFunc(others, func(n *node) bool { return n.log.has("received promote request") })
+		winner = slices.IndexFunc(nodes, func(n *node) bool { return n.log.has(message) })
 		return winner >= 0
 	}) {
-		c.fail(fmt.Errorf("no node was promoted after %v was killed", primary))
-		return
+		c.fail(fmt.Errorf("none of %v has logged %q", nodes, message))
 	}
+	return nodes[max(winner, 0)]
+}
+
+func killWinner(c *cluster, primary *node) {
+	c.kill(primary)
+	winner := c.awaitWinner(c.others(primary), "received promote request")
 	c.sleep(c.upTo(60 * time.Millisecond))
 	if c.random.IntN(2) == 0 {
 		c.start(primary)
 	}
-	c.crash(others[winner])
+	c.crash(winner)
 	c.start(primary)
+}
+
+// mostAdvanced returns the node that has replayed the most, among those that answer.
+func (c *cluster) mostAdvanced(nodes []*node) *node {
+	best, position := nodes[0], int64(0)
+	for _, n := range nodes {
+		if s, err := n.state(c.ctx); err == nil && s.position > position {
+			best, position = n, s.position
+		}
+	}
+	return best
+}
+
+// killInElection kills the primary and then its likely or elected successor. The first one returns while the second is down, so it
+// may win with commits that the second one's timeline lacks.
+func killInElection(c *cluster, primary *node) {
+	const promoting = "paxoskv is promoting this server"
+	var second *node
+	c.kill(primary)
+	if c.random.IntN(3) == 0 {
+		second = c.mostAdvanced(c.others(primary))
+		c.watch(c.upTo(3*time.Second), func() bool { return second.log.has(promoting) })
+		c.kill(second)
+	} else {
+		// The cut keeps the voters from establishing the term, while the replica can still connect.
+		second = c.awaitWinner(c.others(primary), promoting)
+		c.cut(second, c.others(second), sqlPort)
+		c.sleep(c.upTo(time.Second))
+		c.kill(second)
+		c.heal()
+	}
+	c.start(primary)
+	c.hold()
+	c.start(second)
 }
 
 // interruptCopy crashes a node or its source during a clone or just after it, when the copy is being installed.
