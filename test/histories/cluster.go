@@ -37,6 +37,8 @@ type cluster struct {
 	tls     bool
 
 	replicaReads replicaReads
+	departures   activity
+	knownPrimary atomic.Pointer[node] // a copy of primary that the clients may read
 	bulk         activity
 	manager      manager
 
@@ -198,6 +200,7 @@ func (c *cluster) checkStreaming(goal *nodeState) error {
 		}
 	}
 	c.primary, c.term = primary, goal.term
+	c.knownPrimary.Store(primary)
 	return nil
 }
 

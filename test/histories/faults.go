@@ -41,6 +41,7 @@ var faults = []fault{
 	{name: "cut-sql-port", strike: isolate(sqlPort), victim: anyNode},
 	{name: "cut-peer-port", strike: isolate(peerPort), victim: anyNode},
 	{name: "cut-some-links", strike: cutSomeLinks, victim: anyNode},
+	{name: "abandon-commits", strike: abandonCommits, victim: thePrimary},
 	{name: "power-loss", strike: losePower, victim: anyNode, mayClone: true},
 	{name: "power-loss-all", strike: loseAllPower, victim: thePrimary, mayClone: true},
 	{name: "full-disk", strike: fillDisk, victim: anyNode, mayClone: true, explains: diskIsFull},
@@ -190,7 +191,10 @@ func shutDown(c *cluster, victim *node) {
 }
 
 // switchOver may lose its connection if it calls the old primary, which restarts. The result must be the same.
+// A stream that nobody reads must not hold it up.
 func switchOver(c *cluster, successor *node) {
+	endStream := c.stallStream()
+	defer endStream()
 	caller := c.pick(c.nodes)
 	c.note("calling %v", caller)
 	err := caller.administer(c.ctx, "postgres", fmt.Sprintf("SELECT paxos_transfer_primary(%d)", successor.id))

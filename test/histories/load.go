@@ -31,10 +31,11 @@ var serverSchema = []string{
 	// The comparison of files reads the catalogs of every database.
 	"ALTER DATABASE template0 ALLOW_CONNECTIONS true",
 	maskFunction,
+	bulkyKeys,
 }
 
 func applicationSchema() []string {
-	statements := append([]string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable, decisionsTable}, churnSchema...)
+	statements := append([]string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable, decisionsTable, departuresTable}, churnSchema...)
 	statements = slices.Concat(statements, counterSchema, bulkSchema)
 	for table := range listTables {
 		statements = append(statements, fmt.Sprintf("CREATE TABLE replicated.lists_%d (name text PRIMARY KEY, items int[] NOT NULL) TABLESPACE %s",
@@ -60,6 +61,7 @@ func (c *cluster) startLoad() (stop func()) {
 	c.startChurn(ctx, &all)
 	c.startReplicaReads(ctx, &all)
 	c.startBulk(ctx, &all)
+	c.startDepartures(ctx, &all)
 	all.Go(func() { c.keepRunning(ctx, 500*time.Millisecond, c.anyConninfo, c.manageTransactions) })
 	return func() {
 		cancel()

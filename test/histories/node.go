@@ -94,6 +94,7 @@ type node struct {
 	id        int // paxoskv.node_id, which a replacement can change
 	log       *serverLog
 	life      *life
+	initPID   atomic.Int64 // of the latest life, for the clients
 	monitor   *pgx.Conn
 	lastWrite atomic.Int64 // when the latest acknowledged transaction through this node began
 }
@@ -108,6 +109,11 @@ func (n *node) conninfo(user, database string) string {
 // localConninfo is for a session that stays on the node.
 func (n *node) localConninfo() string {
 	return n.conninfo("app", "app") + " connect_timeout=1 paxoskv.relay=off"
+}
+
+// socketPath leads to the server's Unix socket, which is on a file system that only its own mount namespace has.
+func (n *node) socketPath() string {
+	return fmt.Sprintf("/proc/%d/root%s/dev/shm/.s.PGSQL.%d", n.initPID.Load(), n.root, sqlPort)
 }
 
 func (n *node) hasWALVolume() bool { return n.number%2 == 0 }
@@ -142,6 +148,7 @@ func (n *node) start(onExit func(error), options ...string) error {
 	}
 	current := &life{init: command.Process, exited: make(chan struct{})}
 	n.life = current
+	n.initPID.Store(int64(command.Process.Pid))
 	go func() {
 		err := command.Wait()
 		if !current.mayExit.Load() {

@@ -171,6 +171,8 @@ func (r *physicalRun) judgeActivities() {
 	r.report("prepared transactions last until they are finished, and end as decided", detail, err)
 	detail, err = r.bulk.judge(isLong, loadAfterTruncate, loadAfterVacuum, loadRolledBack, scansCompared)
 	r.report("index-only and sequential scans agree after bulk loads", detail, err)
+	detail, err = r.departures.judge(isLong, departureCases()...)
+	r.report("clients leave or stall at every kind of moment", detail, err)
 }
 
 // judgeAll checks the histories even if the cluster is broken, but then without the last reads.
