@@ -26,24 +26,13 @@ func (n *node) attempts() attempts {
 	}
 }
 
-// These are all the reasons for a clone other than WAL that has diverged. No ordinary fault causes any of them.
-var otherCloneReasons = []string{
-	"This node's recovery keeps failing.",
-	"This node does not have the cluster's data.",
-	"This node has lost WAL that it once had.",
-	"The primary no longer has the WAL that this node needs.",
-}
-
 // explainedClones returns how many clones an ordinary fault may have cost the node since its log was last examined.
 func (n *node) explainedClones(mayDiverge bool) int {
 	diverged := 0
 	if mayDiverge {
-		diverged = n.log.count(cloningMessage)
-		for _, reason := range otherCloneReasons {
-			diverged -= n.log.count("DETAIL:  " + reason)
-		}
+		diverged = n.log.count("DETAIL:  This node has WAL that the primary lacks.")
 	}
-	return max(diverged, 0) + n.log.count(unsafeCopyMessage)
+	return diverged + n.log.count(unsafeCopyMessage)
 }
 
 // boundAttempts runs the steps of a recovery, and notes each node that exceeds a limit meanwhile.

@@ -69,6 +69,24 @@ subtest 'what PostgreSQL itself makes differ' => sub {
 	is($cluster->settle, $primary, '... nor on the primary');
 };
 
+subtest 'files that a standby has dropped before the primary' => sub {
+	$cluster->change('CREATE SEQUENCE numbers');
+	checkpoint();
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	my $file = file_of($id, 'numbers');
+	my $job = $cluster->client($primary);
+	my @senders = $cluster->hold_wal($primary);
+	$job->send('DROP TABLE spare; ALTER SEQUENCE numbers RESTART');
+	$cluster->freeze_asleep($primary, $cluster->wait_for_commits($primary, 1));
+	kill 'CONT', @senders;
+	$cluster->wait_for('replay', sub { !-e $file });
+	$cluster->stop($id);
+	$cluster->start($id);
+	is($cluster->try($id, 'SELECT count(*) FROM orders')->{out}, $n_rows, 'are no finding');
+	$cluster->resume($primary);
+	$job->await;
+};
+
 my %losses = (
 	'a missing file' => [ qr/"base/, sub { unlink file_of($_[0], 'orders') } ],
 	'a missing file without pages' => [ qr/"base/, sub { unlink file_of($_[0], 'empty') } ],
