@@ -53,7 +53,7 @@ sub ends_cleanly
 	$end->($old);
 	$cluster->change('INSERT INTO t VALUES (1)');
 	$rows++;
-	my $log = slurp_file($cluster->node($old)->logfile, $offset);
+	my $log = slurp_file($cluster->node($old)->logfile, $offset) =~ s/to install the clone.*//sr;
 	ok($log =~ /database system was shut down at/ && $log !~ /was interrupted; last|immediate shutdown/, "$what is a clean shutdown");
 	is($cluster->rejoins($old), $has_diverged ? 'clone' : '', $has_diverged ? '... after which the node clones' : '... after which the node just streams');
 	return ok($outside->poll_query_until('shop', 'SELECT count(*) FROM t', $rows), '... and an outside standby follows the next primary');

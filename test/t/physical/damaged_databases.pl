@@ -109,11 +109,11 @@ for my $part ('/1259', '')
 	$cluster->change('CREATE DATABASE shop; CHECKPOINT');
 	my $id = $primary;
 	my $path = $cluster->node($id)->data_dir . '/base/' . $cluster->query($id, "SELECT oid FROM pg_database WHERE datname = 'shop'") . $part;
+	$cluster->expect($id, 'difference', like => qr/lacks data/);
 	rename $path, $cluster->node($id)->basedir . '/unmounted' . length $part or die "could not move $path: $!";
 	isnt(in_shop($id, 'SELECT 1')->{state}, '00000', 'a database on the primary has lost ' . ($part ? 'a catalog' : 'its directory'));
 	$primary = $cluster->primary(not => $id);
 	is(in_shop($primary, 'SELECT 1')->{out}, 1, '... so another node takes over');
-	$cluster->permit_replacing($id);
 	$cluster->wait_for('the clone', sub { in_shop($id, 'SELECT 1')->{ok} });
 	comes_to_be_healthy($cluster, $primary, '... and a clone repairs it');
 	$cluster->change('DROP DATABASE shop');
