@@ -370,7 +370,8 @@ static void keep_unarchived_wal(const struct control *control)
 		(own.timeline == control->term ? own.lsn : Min(own.lsn, control->fork.lsn)) / wal_segment_size;
 	ListCell *cell;
 
-	if (first == 0 || first >= end)
+	/* Data that is replaced on an order may not be the cluster's. */
+	if (first == 0 || first >= end || node_file->is_disowned || file_exists(REPLACE_SIGNAL_FILE))
 		return;
 	foreach (cell, file_names_in(XLOGDIR))
 	{

@@ -76,7 +76,7 @@ subtest 'files that a standby has dropped before the primary' => sub {
 	my $file = file_of($id, 'numbers');
 	my $job = $cluster->client($primary);
 	my @senders = $cluster->hold_wal($primary);
-	$job->send('DROP TABLE spare; ALTER SEQUENCE numbers RESTART');
+	$job->send('BEGIN; DROP TABLE spare; ALTER SEQUENCE numbers RESTART; COMMIT');
 	$cluster->freeze_asleep($primary, $cluster->wait_for_commits($primary, 1));
 	kill 'CONT', @senders;
 	$cluster->wait_for('replay', sub { !-e $file });
