@@ -60,23 +60,23 @@ static const char listing_query[] = QUERY_SETTINGS
 	" WHERE name ~ '^[0-9]{1,10}(_init)?([.][0-9]+)?$'";
 
 /*
- * Each row is a suspect's index, the version of its database's row, and the first bytes of its page.  A relation is truncated or dropped
- * under an exclusive lock, but only after that has been logged.  So pg_relation_size() comes first, for its lock.  A hash index writes its last
- * page before it flushes the WAL for that, so a crash can leave such a page on one node.
+ * Each row is a suspect's index, the version of its database's row, and the first bytes of its page.  A file is truncated or removed only
+ * after that has been logged, but under a lock that keeps writers out.  So the locks are read first, and pg_relation_size() then makes the catalog
+ * current.  A hash index writes its last page before it flushes the WAL for that, so a crash can leave such a page on one node.
  */
 static const char evidence_query[] = QUERY_SETTINGS
-	"SELECT concat(i, ' ', d.xmin, ' ', encode(pg_read_binary_file(path, greatest(page, 0), 8 * (page >= "
-	"0)::int, true), 'hex'))"
+	"SELECT concat(i, ' ', d.xmin, ' ',"
+	" encode(pg_read_binary_file(path, greatest(page, 0), 8 * (page >= 0)::int, true), 'hex'))"
 	" FROM (VALUES %s) AS suspects (i, path, tablespace, filenode, page)"
 	" JOIN pg_database AS d ON datname = current_database()"
 	" LEFT JOIN pg_class AS c ON c.oid = pg_filenode_relation(tablespace::oid, filenode::oid)"
 	" WHERE CASE WHEN filenode = 0 THEN (pg_stat_file(path, true)).isdir"
-	" WHEN c.oid IS NULL OR (page >= 0 AND relam = 405) THEN false"
-	" WHEN c.oid IN (SELECT relation FROM pg_locks WHERE mode = 'AccessExclusiveLock') THEN false"
+	" WHEN c.oid IS NULL OR (page >= 0 AND relam IN (SELECT oid FROM pg_am WHERE amname = 'hash')) THEN false"
+	" WHEN c.oid IN (SELECT relation FROM pg_locks"
+	"  WHERE mode ~ '^(Share|ShareRowExclusive|Exclusive|AccessExclusive)Lock') THEN false"
 	" WHEN pg_relation_size(c.oid) IS NULL THEN false"
-	" ELSE pg_relation_filepath(c.oid) || CASE relpersistence WHEN 'u' THEN '_init' ELSE '' END "
-	" = regexp_replace(path, '[.][0-9]+$', '')"
-	" AND (pg_stat_file(path, true)).size > page END";
+	" ELSE pg_relation_filepath(c.oid) || CASE relpersistence WHEN 'u' THEN '_init' ELSE '' END"
+	"  = regexp_replace(path, '[.][0-9]+$', '') AND (pg_stat_file(path, true)).size > page END";
 
 typedef struct Suspect
 {
