@@ -70,6 +70,10 @@ PREPARE five AS SELECT paxos_increment($1, $2, $3, $4, $5), paxos_increment($1, 
 SELECT paxos_ttl('named') > '59 min' AS expires, paxos_delete('named');
 SELECT paxos_increment(ttl => '1 hour');
 SET client_min_messages = warning;
+-- A TTL in the place of the partition is refused, unless a partition of that name has keys.
+SELECT paxos_put('k', 'v', '5 Min');
+SELECT paxos_increment('n', 1, '1min');
+SELECT paxos_put('k', 'v', ttl => NULL, partition => '5 Min') > 0;
 SELECT paxos_put('k', 'v', '2024') > 0, paxos_put('k', 'v', '7 dwarfs') > 0, paxos_put('k', 'v', '5 Min') > 0;
 SELECT paxos_clear('2024'), paxos_clear('7 dwarfs'), paxos_clear('5 Min');
 RESET client_min_messages;

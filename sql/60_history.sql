@@ -92,6 +92,9 @@ SELECT role FROM paxos_history('c/new', partition => 'h') LIMIT 1;
 
 -- new limits keep the history, and none removes it
 SELECT paxos_keep_history('c/', '1 hour', 'h', max_bytes => 1000000) > 0, (SELECT count(*) FROM paxos_as_of(:good, prefix => 'c/', partition => 'h'));
+-- a new retention leaves the limit on the size as it is
+SELECT paxos_keep_history('c/', '2 hours', 'h') > 0;
+SELECT retention, max_bytes FROM paxoskv.histories;
 SELECT agrees FROM paxos_verify();
 SELECT paxos_keep_history('c/', NULL, 'h') > 0;
 SELECT count(*) FROM paxoskv.kv WHERE partition = 'paxoskv:history';

@@ -12,3 +12,10 @@ COMMENT ON FUNCTION @extschema@.paxos_sync(text) IS
 	'waits until local reads on this node see all earlier writes, and returns the slot reached';
 COMMENT ON FUNCTION @extschema@.paxos_wait(bigint) IS
 	'waits until local reads on this node see the given revision, and returns the slot reached';
+
+CREATE OR REPLACE FUNCTION @extschema@.paxos_keep_history(
+	prefix text, retention interval, partition text DEFAULT 'default', max_bytes bigint DEFAULT NULL,
+	request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_keep_history'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;

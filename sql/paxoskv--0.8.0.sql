@@ -2081,7 +2081,7 @@ COMMENT ON FUNCTION @extschema@.paxos_ttl(text, text, text) IS
 -- ---------------------------------------------------------------- the history of keys
 
 CREATE FUNCTION @extschema@.paxos_keep_history(
-	prefix text, retention interval, partition text DEFAULT 'default', max_bytes bigint DEFAULT 67108864,
+	prefix text, retention interval, partition text DEFAULT 'default', max_bytes bigint DEFAULT NULL,
 	request_id text DEFAULT NULL)
 RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_keep_history'

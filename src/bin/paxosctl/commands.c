@@ -222,7 +222,7 @@ const struct command commands[] = {
 	{"keep-history", "PREFIX RETENTION", 2, 2, WRITES | ONE(OPTION_MAX_BYTES), COMPLETE_KEYS,
 	 "keep the earlier versions of the keys with a prefix",
 	 "A version is kept for RETENTION after it was replaced, such as '30 days', while the\n"
-	 "history fits in --max-bytes (default: 64MB).",
+	 "history fits in --max-bytes (default: its present limit, or 64MB).",
 	 run_keep_history},
 	{"drop-history", "PREFIX", 1, 1, WRITES, COMPLETE_KEYS,
 	 "delete the history of a prefix, and stop keeping it", NULL, run_drop_history},

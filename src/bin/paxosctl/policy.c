@@ -132,7 +132,7 @@ static enum exit_status change_history(struct session *session, const struct arg
 	const struct query query = {
 		.text = "SELECT @paxos_keep_history($2, $3::interval, $4, pg_catalog.pg_size_bytes($5), $1)",
 		.values = {NULL, arguments->words[0], retention, partition_of(arguments),
-				   option_or(arguments, OPTION_MAX_BYTES, "64MB")},
+				   arguments->option[OPTION_MAX_BYTES]},
 		.count = 5};
 
 	return change(session, arguments, query, NULL);

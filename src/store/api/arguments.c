@@ -225,26 +225,6 @@ void sql_operation_set_value(struct operation *operation, TextArgument value)
 	operation->value_length = value.length;
 }
 
-/* A plain string after the value is a partition, so a key that was meant to expire would stay, and no read would find it. */
-void sql_warn_of_ttl_as_partition(TextArgument partition)
-{
-	static bool told = false;
-	char *name;
-	int digits;
-	int unit;
-
-	if (told || partition.length == 0 || !isdigit((unsigned char) partition.data[0]))
-		return;
-	name = asc_tolower(partition.data, partition.length);
-	digits = (int) strspn(name, "0123456789. ");
-	if (name[digits] == '\0' || DecodeUnits(0, name + digits, &unit) != UNITS)
-		return;
-	told = true;
-	ereport(WARNING, (errmsg("\"%.*s\" is taken as the name of a partition, not as a TTL",
-							 (int) partition.length, partition.data),
-					  errhint("To let the key expire, pass ttl => '%s'.", name)));
-}
-
 struct operation sql_put_arguments(FunctionCallInfo fcinfo, ValueArgument value_argument, int value_position,
 								   TextArgument *request_id)
 {
@@ -260,7 +240,7 @@ struct operation sql_put_arguments(FunctionCallInfo fcinfo, ValueArgument value_
 	if (has_ttl)
 		operation.ttl_ms = sql_ttl_argument(fcinfo, value_position + 1);
 	else
-		sql_warn_of_ttl_as_partition(partition);
+		sql_check_ttl_as_partition(partition);
 	sql_notice_empty_partition(partition, has_ttl ? "key, value, ttl, partition, request_id"
 										  : value_position == 1
 											  ? "key, value, partition, request_id"
@@ -461,6 +441,41 @@ static bool has_keys(TextArgument partition)
 	return found;
 }
 
+/* Another shard may have the partition's keys.  Nobody restricts a partition by mistake, and whether it is empty is not for everybody to know. */
+static bool may_be_in_use(TextArgument partition)
+{
+	return shards_use() == SHARDS_PRESENT || has_keys(partition) || privileges_restrict_partition(partition);
+}
+
+/* A plain string after the value is a partition, so a key that was meant to expire would stay, and no read would find it. */
+void sql_check_ttl_as_partition(TextArgument partition)
+{
+	static bool told = false;
+	char *name;
+	int digits;
+	int unit;
+
+	if (partition.length == 0 || !isdigit((unsigned char) partition.data[0]))
+		return;
+	name = asc_tolower(partition.data, partition.length);
+	digits = (int) strspn(name, "0123456789. ");
+	if (name[digits] == '\0' || DecodeUnits(0, name + digits, &unit) != UNITS)
+		return;
+	if (!may_be_in_use(partition))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("partition name \"%.*s\" looks like a TTL", (int) partition.length, partition.data),
+				 errdetail("No partition of that name has any keys. Nothing was written."),
+				 errhint("To let the key expire, pass ttl => '%s'. To begin such a partition, call "
+						 "paxos_put() with ttl => NULL.",
+						 name)));
+	if (!told)
+		ereport(WARNING, (errmsg("\"%.*s\" is taken as the name of a partition, not as a TTL",
+								 (int) partition.length, partition.data),
+						  errhint("To let the key expire, pass ttl => '%s'.", name)));
+	told = true;
+}
+
 void sql_notice_empty_partition(TextArgument partition, const char *order)
 {
 	static bool told = false;
@@ -468,14 +483,12 @@ void sql_notice_empty_partition(TextArgument partition, const char *order)
 	static uint32 known = 0;
 	uint32 hash;
 
-	/* Another shard may have the partition's keys. */
-	if (told || is_text(partition, "default") || shards_use() == SHARDS_PRESENT)
+	if (told || is_text(partition, "default"))
 		return;
 	hash = hash_bytes((const unsigned char *) partition.data, (int) partition.length);
 	if (hash == known)
 		return;
-	/* Nobody restricts a partition by mistake, and whether it is empty is not for everybody to know. */
-	if (has_keys(partition) || privileges_restrict_partition(partition))
+	if (may_be_in_use(partition))
 	{
 		known = hash;
 		return;

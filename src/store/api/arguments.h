@@ -87,7 +87,7 @@ extern void sql_notice_empty_partition(TextArgument partition, const char *order
 extern void sql_check_may_back_up(void);
 
 extern uint32 sql_node_argument(FunctionCallInfo fcinfo, int position, const char *name);
-/* Warns, once in a session, if the partition of a write looks like an interval. */
-extern void sql_warn_of_ttl_as_partition(TextArgument partition);
+/* Raises 22023 if the partition of a write looks like an interval.  If that partition may have keys, it only warns, once in a session. */
+extern void sql_check_ttl_as_partition(TextArgument partition);
 
 #endif /* PAXOSKV_API_ARGUMENTS_H */

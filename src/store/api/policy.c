@@ -363,6 +363,8 @@ Datum paxos_drop_quota(PG_FUNCTION_ARGS)
 
 /* ---------------------------------------------------------------- histories */
 
+#define HISTORY_BYTES_DEFAULT (64 * 1024 * 1024)
+
 /* Each history has its own floor and its own limits, which would contradict each other for a key that is in two. */
 static void check_new_history(const char *partition, const char *prefix)
 {
@@ -397,6 +399,9 @@ Datum paxos_keep_history(PG_FUNCTION_ARGS)
 	const char *partition = partition_argument(fcinfo, 2);
 	const char *key = history_name(POLICY_HISTORY, partition, prefix);
 	double retention_ms = PG_ARGISNULL(1) ? 0 : sql_interval_ms(PG_GETARG_DATUM(1));
+	int64 max_bytes = PG_ARGISNULL(3) ? HISTORY_BYTES_DEFAULT : PG_GETARG_INT64(3);
+	const char *limits;
+	uint64 revision;
 	PolicyChange change;
 
 	begin_change(&change, "paxos_keep_history()");
@@ -405,8 +410,7 @@ Datum paxos_keep_history(PG_FUNCTION_ARGS)
 		(void) add(&change, OPERATION_DELETE, key, NULL);
 		PG_RETURN_INT64((int64) submit_change(&change, fcinfo, NULL).revision);
 	}
-	sql_require_argument(fcinfo, 3, "max_bytes");
-	if (retention_ms < 1000 || retention_ms > (double) TTL_MS_MAX || PG_GETARG_INT64(3) < 1)
+	if (retention_ms < 1000 || retention_ms > (double) TTL_MS_MAX || max_bytes < 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("limit of the history is out of range"),
 				 errdetail("The retention must be between one second and 100 years, and \"max_bytes\" must "
@@ -416,9 +420,12 @@ Datum paxos_keep_history(PG_FUNCTION_ARGS)
 		is_locks_partition(partition, (uint32) strlen(partition)))
 		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 						errmsg("partition \"%s\" is reserved for paxoskv", partition)));
-	(void) add(&change, OPERATION_PUT, key,
-			   psprintf(INT64_FORMAT " " INT64_FORMAT, (int64) retention_ms, PG_GETARG_INT64(3)));
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	check_new_history(partition, prefix);
+	/* A call that only changes the retention must not shrink the history. */
+	if (PG_ARGISNULL(3) && (limits = policy_read(key, &revision)) != NULL)
+		max_bytes = strtoi64(limits + strcspn(limits, " "), NULL, 10);
+	(void) add(&change, OPERATION_PUT, key,
+			   psprintf(INT64_FORMAT " " INT64_FORMAT, (int64) retention_ms, max_bytes));
 	PG_RETURN_INT64((int64) submit_change(&change, fcinfo, NULL).revision);
 }

@@ -76,7 +76,7 @@ static Datum increment(FunctionCallInfo fcinfo, int key_position, int ttl_positi
 	if (PG_NARGS() > 4)
 		operation.ttl_ms = sql_ttl_argument(fcinfo, ttl_position);
 	else
-		sql_warn_of_ttl_as_partition(partition);
+		sql_check_ttl_as_partition(partition);
 	sql_operation_set_checked_key(&operation, partition, key);
 	sql_operation_set_value(&operation,
 							(TextArgument){amount, (uint32) pg_lltoa(PG_GETARG_INT64(1), amount)});

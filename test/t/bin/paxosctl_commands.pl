@@ -58,6 +58,8 @@ check('a TTL and a lease', [ 'put', '--ttl', '1h', '--lease', 1, 'a', 1 ], 2, ''
 my @in_config = ('--partition', 'config');
 out('keep-history', @in_config, '--max-bytes', '1MB', 'h/', '1 day');
 like(out('histories', '-At'), qr{^config\|h/\|.*\|1048576\|}, 'keep-history');
+out('keep-history', @in_config, 'h/', '2 days');
+like(out('histories', '-At'), qr{^config\|h/\|(2 days|48:00:00)\|1048576\|}, '... keeps the limit on the size unless it is given');
 out('put', @in_config, 'h/a', 'first');
 chomp(my $earlier = out('put', @in_config, 'h/b', 'other'));
 out('put', @in_config, 'h/a', 'second');

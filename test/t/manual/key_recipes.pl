@@ -89,7 +89,7 @@ sub statements_of
 
 my ($login, $request, $logout) = statements_of('Login sessions');
 $cluster->query(1, $login =~ s/30 min/1 min/r);
-same("$request; SELECT paxos_ttl('sessions/dGhlIGNvb2tpZQ') > '20 min'", "alice\nt", 'a session is known to all, and each request prolongs it', 2);
+same("$request; SELECT paxos_ttl('sessions/' || encode(sha256('the cookie'), 'hex')) > '20 min'", "alice\nt", 'a session is known to all, and each request prolongs it', 2);
 same("$logout; $request", 't', '... until the logout', 3);
 
 # ---------------------------------------------------------------- a rate limit
