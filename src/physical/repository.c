@@ -21,6 +21,7 @@
 #include "storage/fd.h"
 
 #include "physical/archiving.h"
+#include "physical/copy_checker.h"
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/local_wal.h"
@@ -249,13 +250,17 @@ static const char *stage_backup(const struct control *control)
 	return flaw;
 }
 
-/* The same backup would fail in the same way, as when its replay meets the copy of a database (U33) or a bad record (U39). */
+/* The same backup would fail in the same way, as when its replay meets the copy of a database (U33) or a bad record (U39), or it lacks a file (U47). */
 bool repository_stage_clone(const struct control *control)
 {
-	const char *flaw = repository_is_unproven()
-						   ? "This node has not streamed since it last restored a backup."
-						   : stage_backup(control);
+	const char *flaw;
 
+	if (repository_is_unproven())
+		flaw = "This node has not streamed since it last restored a backup.";
+	else if (file_exists(RESTORE_NOTE) && file_exists(INCOMPLETE_FILE))
+		flaw = "The last backup that this node restored may have lacked data.";
+	else
+		flaw = stage_backup(control);
 	file_remove_tree(RESTORE_NOTE);
 	if (flaw == NULL)
 		file_make_link(describe_acknowledged(), RESTORE_NOTE);

@@ -122,6 +122,32 @@ subtest 'a backup that cannot be recovered' => sub {
 	like(sources($id, 2), qr/^backup; primary: This node has not streamed[^;]*$/, 'is followed by a copy of the primary');
 };
 
+subtest "a backup that lacks a table's file" => sub {
+	my $primary = $cluster->change('CREATE TABLE omitted AS SELECT 1 AS n');
+	back_up($cluster->node($primary), '--type=full', '--exclude=' . $cluster->query($primary, "SELECT pg_relation_filepath('omitted')"));
+	my ($id) = $cluster->standbys;
+	$cluster->rejoins($id);
+	$cluster->expect($id, 'difference', like => qr/lacks data/);
+	$cluster->permit_replacing($id);
+	like(sources($id, 2), qr/^backup; primary: The last backup .* lacked[^;]*$/, 'is followed by a copy of the primary');
+	$cluster->expect_no_more;
+};
+
+subtest 'a backup from before a change of data checksums' => sub {
+	my $first = $cluster->primary;
+	my $change = $cluster->query($first, 'SHOW data_checksums') eq 'on' ? '--disable' : '--enable';
+	back_up($cluster->node($first), '--type=full');
+	for my $id ($cluster->standbys, $first)
+	{
+		$cluster->stop($id);
+		system_or_bail('pg_checksums', '--no-sync', $change, data($id));
+		$cluster->primary;
+		$cluster->start($id);
+		$cluster->settle;
+	}
+	like(rebuild(), qr/^primary: Only one of the backup and the primary has data checksums/, 'is not used');
+};
+
 # A copy of the primary that runs on its own has the same system identifier and timeline, and here the same archive.
 subtest "another server's backup" => sub {
 	my $primary = $cluster->node($cluster->primary);
