@@ -5,6 +5,7 @@ use warnings;
 
 use PaxosKV::Cluster;
 use PaxosKV::Ctl;
+use PaxosKV::Physical;
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -66,6 +67,14 @@ subtest 'with 2,000 IDs and six seconds' => sub {
 	$cluster->query(1, q{SELECT paxos_put('k', '', request_id => 'one more')});
 	is(state_of(1, 'request_count'), $count - 1, 'each new one drops only two');
 	is($cluster->query(1, 'SELECT count(*) FILTER (WHERE agrees) FROM paxos_verify()'), 3, 'all nodes have dropped the same IDs');
+	$cluster->discard;
+};
+
+subtest 'in physical mode' => sub {
+	$cluster = PaxosKV::Physical->new;
+	my $primary = $cluster->primary;
+	$cluster->query($primary, q{SELECT count(paxos_put('k', '', request_id => gen_random_uuid()::text)) FROM generate_series(1, 1000)});
+	$cluster->comes_to_show($_, q{SELECT value FROM paxoskv.kv WHERE key = 'old_requests'}, 0, "node $_ knows that no ID is old yet") for $cluster->ids;
 };
 
 done_testing();
