@@ -95,6 +95,9 @@ func (c *cluster) checkStructures() error {
 		return nil
 	}
 	problems := []error{amcheck(c.primary, "--install-missing", "--parent-check")}
+	// A standby takes a transaction that a failover has ended for a running one, until a checkpoint shows that no older one is prepared.
+	// Meanwhile, amcheck reports its row versions as broken HOT chains.
+	problems = append(problems, c.primary.administer(c.ctx, "postgres", "CHECKPOINT"))
 	c.awaitStreaming()
 	for _, n := range c.followers() {
 		problems = append(problems, amcheck(n))
