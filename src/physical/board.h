@@ -31,7 +31,8 @@
  *	 local_wal.c		finds a former primary's recovery point
  *	 node_file.c		what a node remembers about its own data
  *	 rejoin.c			replaces the data directory with a clone
- *	 copy_checker.c		compares this node's data with that of the others, and keeps the verdict
+ *	 copy_checker.c		compares this node's data with that of the others
+ *	 copy_verdict.c		what it has found
  *	 comparison.c		finds the files, pages and prepared transactions that this node lacks
  *	 initial_sizes.c	notes the sizes of the files before recovery can change them
  *	 data_files.c		moves and removes the files that PostgreSQL has made, and no others
@@ -121,7 +122,7 @@ typedef struct SendersBoard
 	uint64 earlier_quorum_lsn; /* of the voters that are no longer counted; protected by SyncRepLock */
 } SendersBoard;
 
-/* See copy_checker.c, whose worker writes all of this.  A sender sets is_wanted. */
+/* See copy_verdict.c.  The copy checker writes all of this, and a sender sets is_wanted. */
 typedef struct CopyBoard
 {
 	pg_atomic_uint32 is_incomplete;

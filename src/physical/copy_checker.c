@@ -1,24 +1,19 @@
 /*
- * copy_checker.c - the background worker that compares this node's data with that of the others, and keeps the verdict.
+ * copy_checker.c - the background worker that compares this node's data with that of the others.
  *
  * A standby compares itself with the primary, and the primary with each standby.  This is a process of its own, because a server with many
  * files needs seconds for that.  comparison.c finds the differences, and the steward draws the consequences.
  */
 #include "postgres.h"
 
-#include <unistd.h>
-
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
-#include "storage/fd.h"
 
 #include "physical/board.h"
 #include "physical/comparison.h"
-#include "physical/copy_checker.h"
-#include "physical/data_files.h"
+#include "physical/copy_verdict.h"
 #include "physical/initial_sizes.h"
 #include "store/shared/clock.h"
-#include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
 #define TURN_MS 100
@@ -26,9 +21,6 @@
 #define INTERVAL_MS 30000
 /* Regular comparisons take at most one part in this many of the time. */
 #define PAUSE_FACTOR 100
-/* A clone need not wait for another comparison if the last one ended within this time, or within so many times its own duration. */
-#define FRESH_MS 500
-#define FRESH_FACTOR 10
 /* A node that cannot be asked, as for lack of connections, must not keep this one from serving. */
 #define ATTEMPTS_MAX 3
 #define RETRY_MS 500
@@ -39,68 +31,6 @@ typedef struct CopyChecker
 	uint64 due_ms;
 	int n_failures;
 } CopyChecker;
-
-#define board (&physical_board->copy)
-
-/* ---------------------------------------------------------------- the verdict */
-
-void copy_checker_attach(void)
-{
-	pg_atomic_init_u32(&board->is_incomplete, file_exists(INCOMPLETE_FILE));
-	pg_atomic_init_u32(&board->is_unchecked, initial_sizes_exist());
-	pg_atomic_init_u32(&board->is_wanted, 0);
-	pg_atomic_init_u64(&board->fresh_until_ms, 0);
-}
-
-bool copy_is_incomplete(void)
-{
-	return pg_atomic_read_u32(&board->is_incomplete) != 0;
-}
-
-bool copy_is_unchecked(void)
-{
-	return pg_atomic_read_u32(&board->is_unchecked) != 0;
-}
-
-bool copy_is_freshly_checked(void)
-{
-	if (clock_ms() < pg_atomic_read_u64(&board->fresh_until_ms))
-		return true;
-	pg_atomic_write_u32(&board->is_wanted, 1);
-	return false;
-}
-
-static void end_wait(uint64 duration_ms)
-{
-	pg_atomic_write_u64(&board->fresh_until_ms, clock_ms() + Max(FRESH_MS, FRESH_FACTOR * duration_ms));
-	pg_atomic_write_u32(&board->is_wanted, 0);
-}
-
-void copy_refuse_if_incomplete(void)
-{
-	if (copy_is_incomplete())
-		ereport(FATAL, (errcode(ERRCODE_DATA_CORRUPTED),
-						errmsg("node %d cannot be copied, because it lacks data that another node has",
-							   paxoskv_node_id),
-						errhint("Connect to another node, and see paxos_health().")));
-}
-
-/* Replay can hide the loss from later comparisons, so the verdict has to outlast a restart. */
-static void record_finding(const char *finding)
-{
-	pg_atomic_write_u32(&board->is_incomplete, 1);
-	ereport(WARNING,
-			(errcode(ERRCODE_DATA_CORRUPTED), errmsg("this node lacks data that another node has"),
-			 errdetail_internal("%s", finding),
-			 errhint("Check this node's disks. It serves no reads until it has cloned a primary, which it "
-					 "does automatically.")));
-	if (symlink(finding, INCOMPLETE_FILE) != 0)
-		ereport(FATAL, (errcode_for_file_access(),
-						errmsg("could not create symbolic link \"%s\": %m", INCOMPLETE_FILE)));
-	fsync_fname(NODE_DIRECTORY, true);
-}
-
-/* ---------------------------------------------------------------- the schedule */
 
 /* Returns the IDs of the nodes whose WAL is certain to be of this node's history. */
 static List *find_peers(const struct control *control)
@@ -157,7 +87,7 @@ static void check(CopyChecker *checker, const struct control *control, List *pee
 	checker->term = control->term;
 	checker->due_ms = clock_ms() + RETRY_MS;
 	if (result.finding != NULL)
-		record_finding(result.finding);
+		copy_note_finding(result.finding);
 	else if (result.must_wait || (result.failure != NULL && ++checker->n_failures < ATTEMPTS_MAX))
 		return;
 	else if (result.failure != NULL)
@@ -167,23 +97,22 @@ static void check(CopyChecker *checker, const struct control *control, List *pee
 		initial_sizes_forget();
 	checker->n_failures = 0;
 	checker->due_ms = clock_ms() + Max(INTERVAL_MS, PAUSE_FACTOR * duration_ms);
-	pg_atomic_write_u32(&board->is_unchecked, 0);
-	end_wait(duration_ms);
+	copy_note_checked();
+	copy_end_wait(duration_ms);
 }
 
 static long take_turn(void *state, bool has_new_settings)
 {
 	CopyChecker *checker = state;
 	const struct control *control = physical_read_control();
-	bool is_wanted = pg_atomic_read_u32(&board->is_wanted) != 0;
+	bool is_wanted = copy_check_is_wanted();
 	List *peers;
 
-	if (copy_is_incomplete())
-		pg_atomic_write_u32(&board->is_incomplete, file_exists(INCOMPLETE_FILE));
+	copy_reread_verdict();
 	if ((peers = copy_is_incomplete() ? NIL : find_peers(control)) == NIL)
 	{
 		if (is_wanted)
-			end_wait(0);
+			copy_end_wait(0);
 	}
 	else if (clock_ms() >= checker->due_ms || control->term != checker->term ||
 			 (is_wanted && checker->n_failures == 0))

@@ -10,7 +10,7 @@
 #include "physical/board.h"
 #include "physical/commit.h"
 #include "physical/condition.h"
-#include "physical/copy_checker.h"
+#include "physical/copy_verdict.h"
 #include "physical/data_files.h"
 #include "physical/database_copies.h"
 #include "physical/engine.h"
@@ -86,7 +86,7 @@ static Size shmem_size(void)
 static void shmem_attach(void)
 {
 	physical_board_attach();
-	copy_checker_attach();
+	copy_verdict_attach();
 	reserve_attach();
 	postmaster_start_as_standby();
 }

@@ -21,7 +21,7 @@
 
 #include "pg_compat.h"
 #include "physical/board.h"
-#include "physical/copy_checker.h"
+#include "physical/copy_verdict.h"
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/initial_sizes.h"

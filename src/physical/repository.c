@@ -21,7 +21,7 @@
 #include "storage/fd.h"
 
 #include "physical/archiving.h"
-#include "physical/copy_checker.h"
+#include "physical/copy_verdict.h"
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/local_wal.h"

@@ -25,7 +25,7 @@
 
 #include "pg_compat.h"
 #include "physical/board.h"
-#include "physical/copy_checker.h"
+#include "physical/copy_verdict.h"
 #include "physical/reserve.h"
 #include "physical/senders.h"
 #include "physical/tablespaces.h"

@@ -25,7 +25,7 @@
 
 #include "physical/board.h"
 #include "physical/commit.h"
-#include "physical/copy_checker.h"
+#include "physical/copy_verdict.h"
 #include "physical/database_copies.h"
 #include "physical/disk_space.h"
 #include "physical/postmaster.h"

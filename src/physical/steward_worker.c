@@ -23,7 +23,7 @@
 #include "physical/access.h"
 #include "physical/archiving.h"
 #include "physical/board.h"
-#include "physical/copy_checker.h"
+#include "physical/copy_verdict.h"
 #include "physical/disk_space.h"
 #include "physical/local_wal.h"
 #include "physical/member_guard.h"
