@@ -89,8 +89,8 @@ static uint64 find_safe_lsn(struct wal_position end)
 	if (!physical_is_current(control))
 		lsn = 0;
 	else if (((control->voters.places | control->next_voters.places) & own) == 0 &&
-			 term_node_is_unwanted((uint32) paxoskv_node_id))
-		lsn = end.lsn; /* a replica has got its WAL through this gate */
+			 pg_atomic_read_u32(&physical_board->may_read) != 0)
+		lsn = end.lsn; /* a standby without a vote has got its WAL through this gate */
 	else if (control->is_established && control->term == end.timeline)
 		lsn = RecoveryInProgress() ? find_majority_lsn(control, end) : Min(end.lsn, senders_majority_lsn());
 	pfree(control);

@@ -342,17 +342,15 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 	become_superuser(port);
 }
 
-/* A member that is about to vote counts too, because the others may need it for a majority. */
+/* This can change during a clone. */
 bool senders_serves_voter(void)
 {
 	const volatile uint32 *voter_ids = physical_board->senders.voter_ids;
 
-	if (peer_id == 0)
-		return false;
-	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+	for (int i = 0; i < PAXOS_MAX_MEMBERS && peer_id != 0; i++)
 		if (voter_ids[i] == peer_id)
 			return true;
-	return !term_node_is_unwanted(peer_id);
+	return false;
 }
 
 /* ---------------------------------------------------------------- the relay role */

@@ -72,4 +72,23 @@ ok(!gets($creator, 'D', qr/copy/, 2), "a new slot's snapshot is held back");
 $cluster->resume(1);
 ok(gets($creator, 'D', qr/copy/), '... until a majority has its consistent point');
 
+# The term needs all three remaining voters, and one of them stops after it has voted.
+$cluster->settle;
+undef $_ for $creator, $backup, values %streams;
+my $histories = "SELECT count(*) FROM pg_ls_waldir() WHERE name LIKE '%.history'";
+my $known = $cluster->query(5, $histories);
+$cluster->suspend_at($_, 'promotion') for 2 .. 4;
+$cluster->stop(1);
+my $winner = $cluster->wait_for('a winner', sub { (grep { $cluster->node($_)->log_contains(qr/is promoting this server/) } 2 .. 4)[0] });
+my ($slow, $other) = grep { $_ != $winner } 2 .. 4;
+$cluster->freeze($slow, $cluster->query($slow, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'"));
+$cluster->resume($_) for $winner, $other;
+$cluster->wait_for('the replica to log in',
+	sub { $cluster->try($winner, "SELECT count(*) FROM pg_stat_replication WHERE application_name = 'paxoskv node 5'")->{out} });
+$cluster->query(5, 'SELECT pg_sleep(1)');
+is($cluster->query(5, $histories), $known, 'a replica does not follow a term that is not established');
+$cluster->resume($slow);
+$cluster->change("INSERT INTO notes VALUES ('later')");
+is($cluster->query(5, 'SELECT count(*) FROM notes'), 3, '... until it is');
+
 done_testing();
