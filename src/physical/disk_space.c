@@ -16,6 +16,7 @@
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
+#include "access/xlogrecovery.h"
 #include "common/file_utils.h"
 #include "common/relpath.h"
 #include "replication/slot.h"
@@ -27,7 +28,6 @@
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/node_file.h"
-#include "physical/postmaster.h"
 #include "physical/tablespaces.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -182,7 +182,7 @@ uint64 disk_lacks_wal_bytes(void)
 static XLogRecPtr oldest_needed_lsn(XLogRecPtr lsn)
 {
 	XLogRecPtr unsummarized =
-		postmaster_hold() == HOLD_NONE ? compat_oldest_unsummarized_lsn() : InvalidXLogRecPtr;
+		GetXLogReplayRecPtr(NULL) != InvalidXLogRecPtr ? compat_oldest_unsummarized_lsn() : InvalidXLogRecPtr;
 
 	lsn -= Min(lsn, (uint64) wal_keep_size_mb * MB);
 	if (unsummarized != InvalidXLogRecPtr)
