@@ -3,7 +3,6 @@
 use strict;
 use warnings;
 
-use IPC::Run;
 use PaxosKV::Repository;
 use PaxosKV::Setup;
 use PostgreSQL::Test::Utils;
@@ -46,14 +45,10 @@ application('CREATE TABLE fruit AS SELECT 0 AS n', 1);
 subtest 'adopting a server' => sub {
 	application('CREATE UNLOGGED TABLE carts AS SELECT 1 AS n; CREATE UNLOGGED TABLE empty (n int)', 1);
 	like($cluster->set_up(1, 'init', '--physical', '--dry-run'), qr/will empty the unlogged .* of database "?shop"?: public.carts\n/, 'init lists the rows that it would lose');
-	{
-		my $standby = IPC::Run::start([ 'pg_receivewal', '--synchronous', '-D', PostgreSQL::Test::Utils::tempdir(), '-d', $cluster->node(1)->connstr ]);
-		on(1, "ALTER SYSTEM SET synchronous_standby_names = '*'; SELECT pg_reload_conf()");
-		$cluster->node(1)->poll_query_until('postgres', "SELECT sync_state = 'sync' FROM pg_stat_replication");
-		like($cluster->set_up(1, 'init', '--physical', '--dry-run'), qr/no longer wait for this server's synchronous standbys/, '... and the standbys that it would not wait for');
-		on(1, 'ALTER SYSTEM RESET synchronous_standby_names; SELECT pg_reload_conf()');
-		$standby->kill_kill;
-	}
+	on(1, "ALTER SYSTEM SET synchronous_standby_names = 'spare'; SELECT pg_reload_conf()");
+	$cluster->node(1)->poll_query_until('postgres', 'SHOW synchronous_standby_names', 'spare');
+	like($cluster->set_up(1, 'init', '--physical', '--dry-run'), qr/no longer wait for this server's synchronous standbys/, '... and the standbys that it would not wait for');
+	on(1, 'ALTER SYSTEM RESET synchronous_standby_names; SELECT pg_reload_conf()');
 	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 .*paxosctl join/s, 'init needs no choice of a database');
 	application('DROP TABLE carts, empty', 1);
 	is(application('INSERT INTO fruit VALUES (1) RETURNING n', 1), 1, 'the application goes on');

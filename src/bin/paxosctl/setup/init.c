@@ -165,7 +165,8 @@ static void warn_about_unlogged_tables(struct setup *setup)
 
 static void warn_about_synchronous_standbys(struct setup *setup)
 {
-	if (sql_is_true(&setup->local, "SELECT bool_or(sync_state <> 'async') FROM pg_stat_replication"))
+	if (sql_is_true(&setup->local, "SELECT setting <> '' AND source <> 'override' FROM pg_settings"
+								   " WHERE name = 'synchronous_standby_names'"))
 		complain(
 			"WARNING:  commits will no longer wait for this server's synchronous standbys\n"
 			"HINT:  Until a second node has joined, new commits are only on this server's disk. Join the "
