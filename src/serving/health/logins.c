@@ -14,8 +14,8 @@
 static bool is_about_to_accept(const NodeEvidence *node)
 {
 	return node->status->voter && !configuration_awaits_promotion(&node->details.configuration) &&
-		   (node->vitals & (VITAL_STREAMS | VITAL_CATCHES_UP | VITAL_ACCEPTS_PROBES | VITAL_STOPPING)) ==
-			   VITAL_STREAMS;
+		   (node->vitals & (VITAL_STREAMS | VITAL_CATCHES_UP | VITAL_PROBES_LOGINS | VITAL_ACCEPTS_PROBES |
+							VITAL_STOPPING)) == (VITAL_STREAMS | VITAL_PROBES_LOGINS);
 }
 
 static struct login_result between(const NodeEvidence *from, const NodeEvidence *to)
