@@ -39,8 +39,7 @@ const char *session_pin_text(unsigned int pin)
 		[PIN_PIPELINED_COPY] = "The session has sent a statement between COPY FROM STDIN and its Sync.",
 		[PIN_LOCAL_ROWS] = "The session has written to an unlogged or local table.",
 		[PIN_SEED] = "The session has set the seed of random().",
-		[PIN_FUNCTION] =
-			"The session has called a built-in function that may have left state in its process."};
+		[PIN_FUNCTION] = "The session has called a function that may have left state in its process."};
 
 	return pin != PIN_NONE && pin < sizeof(texts) / sizeof(texts[0])
 			   ? texts[pin]

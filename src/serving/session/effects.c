@@ -144,14 +144,10 @@ void session_mark_transaction(XactEvent event)
 
 /* ---------------------------------------------------------------- functions and statements */
 
-static bool is_trusted(Oid language)
+/* Any other language can keep state in the process, even if it is trusted. */
+static bool is_confined(Oid language)
 {
-	HeapTuple tuple = SearchSysCache1(LANGOID, ObjectIdGetDatum(language));
-	bool trusted = HeapTupleIsValid(tuple) && ((Form_pg_language) GETSTRUCT(tuple))->lanpltrusted;
-
-	if (HeapTupleIsValid(tuple))
-		ReleaseSysCache(tuple);
-	return trusted;
+	return language == SQLlanguageId || language == get_language_oid("plpgsql", true);
 }
 
 /* Our own functions mark the session when they submit a command. */
@@ -185,7 +181,7 @@ static bool is_unconfined(Oid id, bool must_be_trigger)
 	function = (Form_pg_proc) GETSTRUCT(tuple);
 	unconfined = function->provolatile == PROVOLATILE_VOLATILE &&
 				 (!must_be_trigger || function->prorettype == TRIGGEROID) && !is_in_harmless_library(tuple) &&
-				 !is_trusted(function->prolang);
+				 !is_confined(function->prolang);
 	ReleaseSysCache(tuple);
 	return unconfined;
 }
@@ -287,13 +283,13 @@ void session_mark_target(Oid relation)
 		session_mark();
 }
 
-static bool is_untrusted_block(const DoStmt *block)
+bool session_block_is_unconfined(const DoStmt *block)
 {
 	ListCell *cell;
 
 	foreach (cell, block->args)
 		if (strcmp(lfirst_node(DefElem, cell)->defname, "language") == 0)
-			return !is_trusted(get_language_oid(defGetString(lfirst(cell)), true));
+			return !is_confined(get_language_oid(defGetString(lfirst(cell)), true));
 	return false;
 }
 
@@ -306,7 +302,7 @@ static bool has_own_effect(const Node *statement)
 		case T_CopyStmt:
 			return ((const CopyStmt *) statement)->filename != NULL;
 		case T_DoStmt:
-			return is_untrusted_block((const DoStmt *) statement);
+			return session_block_is_unconfined((const DoStmt *) statement);
 		case T_CallStmt:
 		case T_ClosePortalStmt:
 		case T_ConstraintsSetStmt:

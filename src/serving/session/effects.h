@@ -28,6 +28,9 @@ extern bool session_has_committed(void);
 /* The relay has been told what to answer if the next commit takes effect. */
 extern void session_expect_commit(void);
 
+/* Whether a DO block could do anything at all. */
+extern bool session_block_is_unconfined(const DoStmt *block);
+
 /* These mark the session if necessary.  The first returns whether the function could do anything at all. */
 extern bool session_mark_function(Oid function);
 extern void session_mark_trigger(Oid function);

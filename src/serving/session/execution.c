@@ -132,12 +132,8 @@ void session_note_function(Oid function)
 			pins_suspect();
 			break;
 		default:
-			if ((builtin_traits(function) & BUILTIN_HAS_STATE) != 0)
+			if (session_mark_function(function) || (builtin_traits(function) & BUILTIN_HAS_STATE) != 0)
 				pins_set_permanent(PIN_FUNCTION);
-			if (!session_mark_function(function))
-				break;
-			tracking.may_have_new_settings = true;
-			pins_suspect();
 	}
 }
 

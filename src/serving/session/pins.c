@@ -21,6 +21,7 @@
 #include "store/client/command.h"
 #include "libs/command/conversation.h"
 #include "serving/session/records.h"
+#include "serving/session/effects.h"
 #include "serving/session/session.h"
 #include "serving/session/tracking.h"
 
@@ -73,6 +74,8 @@ void pins_note_utility(const Node *statement)
 {
 	if (IsA(statement, LoadStmt))
 		pins_set_permanent(PIN_LIBRARY);
+	else if (IsA(statement, DoStmt) && session_block_is_unconfined((const DoStmt *) statement))
+		pins_set_permanent(PIN_FUNCTION);
 	else if (makes_table_unlogged(statement))
 		pins_set_permanent(PIN_LOCAL_ROWS);
 	is_suspected |= IsA(statement, ListenStmt) ||

@@ -16,6 +16,7 @@ $cluster->change(
 	CREATE UNLOGGED TABLE staging (n int);
 	CREATE TABLE routed (n int) PARTITION BY LIST (n); CREATE UNLOGGED TABLE leaf PARTITION OF routed DEFAULT;
 	GRANT ALL ON staging, routed TO app;
+	CREATE EXTENSION dblink;
 	CREATE FUNCTION inlined(pid int) RETURNS bool LANGUAGE sql AS 'SELECT pg_cancel_backend(pid)'});
 for my $id (LOGICAL ? @$all : ())
 {
@@ -53,6 +54,7 @@ my @pinned = $cluster->sessions(
 	COPY => { before => [ query('COPY staging FROM STDIN') . message('d', "1\n") . message('c', '') ], @unlogged },
 	'CREATE TABLE AS' => { before => ['CREATE UNLOGGED TABLE t<#> AS SELECT 1'], @unlogged },
 	'SET UNLOGGED' => { before => [ 'CREATE TABLE t<#> AS SELECT 1', 'ALTER TABLE t<#> SET UNLOGGED' ], @unlogged },
+	'a function of an extension' => { before => ['SELECT dblink_get_connections()'], answer => qr/^ended .*left state in its process/ },
 	map { ($_ => { before => [$_], answer => qr/^ended .*seed/ }) } 'SELECT setseed(0.5)', 'SET seed = 0.5');
 my @ending = $cluster->sessions(
 	$all,
