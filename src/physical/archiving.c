@@ -26,6 +26,7 @@
 #include "pg_compat.h"
 #include "physical/archiving.h"
 #include "physical/board.h"
+#include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/tunnel.h"
 #include "store/shared/clock.h"
@@ -83,10 +84,56 @@ static bool clear_padding(const char *name, XLogSegNo segment)
 	return is_padded;
 }
 
+/* Returns 0 if that is not the name of a segment. */
+static XLogSegNo segment_of(const char *name)
+{
+	TimeLineID timeline;
+	XLogSegNo segment = 0;
+
+	if (IsXLogFileName(name))
+		XLogFromFileName(name, &timeline, &segment, wal_segment_size);
+	return segment;
+}
+
+/* A former primary can have the only copy.  Segments beyond the fork are of no use, and the last one is incomplete. */
+void archiving_keep_segments(const struct control *control, struct wal_position end)
+{
+	uint64 end_lsn = end.timeline == control->term ? end.lsn : Min(end.lsn, control->fork.lsn);
+	ListCell *cell;
+
+	if (control->archived_lsn == 0 || !file_try_make_directory(UNARCHIVED_WAL))
+		return;
+	foreach (cell, file_names_in(XLOGDIR))
+	{
+		const char *path = file_join(XLOGDIR, lfirst(cell));
+		XLogSegNo segment = segment_of(lfirst(cell));
+
+		if (segment >= control->archived_lsn / wal_segment_size && segment < end_lsn / wal_segment_size &&
+			link(path, file_join(UNARCHIVED_WAL, lfirst(cell))) != 0 && errno != EEXIST)
+			ereport(LOG, (errcode_for_file_access(), errmsg("could not link file \"%s\": %m", path)));
+	}
+	fsync_fname(UNARCHIVED_WAL, true);
+}
+
+/* U38: like other unarchived WAL, these are given up for lack of space. */
+static void drop_kept_segments(void)
+{
+	List *names = file_names_in(UNARCHIVED_WAL);
+	const struct control *control = names != NIL ? physical_read_control() : NULL;
+	ListCell *cell;
+
+	foreach (cell, control != NULL && physical_is_current(control) ? names : NIL)
+		if (control->archived_lsn == 0 ||
+			segment_of(lfirst(cell)) < control->archived_lsn / wal_segment_size ||
+			(RecoveryInProgress() && disk_lacks_wal_bytes() > 0))
+			file_remove_tree(file_join(UNARCHIVED_WAL, lfirst(cell)));
+}
+
 /* Returns false if this node does not have the file. */
 static bool queue(const char *name)
 {
-	if (access(psprintf(XLOGDIR "/%s", name), F_OK) != 0)
+	if (access(file_join(XLOGDIR, name), F_OK) != 0 &&
+		rename(file_join(UNARCHIVED_WAL, name), file_join(XLOGDIR, name)) != 0)
 		return false;
 	XLogArchiveCleanup(name);
 	XLogArchiveNotify(name);
@@ -150,8 +197,9 @@ enum job_state archiving_download(const struct control *control, uint32 node_id,
 								  const char *name, int file)
 {
 	static const char query[] =
-		"SELECT encode(pg_read_binary_file('" XLOGDIR "/%s', start, %d, true), 'hex') "
-		"FROM generate_series(%d, %d, %d) AS start";
+		"SELECT encode(coalesce(pg_read_binary_file('" XLOGDIR "/' || name, start, length, true), "
+		"pg_read_binary_file('" UNARCHIVED_WAL "/' || name, start, length, true)), 'hex') "
+		"FROM (VALUES ('%s', %d)) AS file (name, length), generate_series(%d, %d, %d) AS start";
 	char *bytes = palloc(ROW_BYTES);
 
 	for (int offset = 0; offset < wal_segment_size;)
@@ -316,6 +364,7 @@ void archiving_follow(void)
 	XLogSegNo missing_end = pg_atomic_read_u64(&physical_board->missing_lsn) / wal_segment_size;
 	static List *history = NIL;
 
+	drop_kept_segments();
 	suspend_timeout_during_outage();
 	hurry_archiver();
 	if (segment == 0 || RecoveryInProgress() || segment >= GetFlushRecPtr(NULL) / wal_segment_size)

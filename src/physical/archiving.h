@@ -27,5 +27,7 @@ extern char *archiving_segment_name(XLogSegNo segment, List *history);
 /* Writes a node's copy of a segment to the file.  Returns JOB_FAILED if that node has none, and JOB_PENDING if it has not told. */
 extern enum job_state archiving_download(const struct control *control, uint32 node_id, XLogSegNo segment,
 										 const char *name, int file);
+/* Just before a clone replaces WAL that ends there: keeps the segments that the archive may lack, until it has them. */
+extern void archiving_keep_segments(const struct control *control, struct wal_position end);
 
 #endif /* PAXOSKV_PHYSICAL_ARCHIVING_H */

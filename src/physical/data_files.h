@@ -14,6 +14,8 @@
 /* pg_wal and each tablespace can be on a file system of its own, so they have their stages inside them. */
 #define INNER_STAGE "pgsql_tmp_stage"
 #define WAL_STAGE XLOGDIR "/" INNER_STAGE
+/* U26: segments from before the last clone.  In pg_wal itself, the gap after them would stop the WAL summarizer. */
+#define UNARCHIVED_WAL XLOGDIR "/pgsql_tmp_unarchived"
 /* Has a link to each stage of a clone in a tablespace, because this node may not know of those tablespaces otherwise. */
 #define CLONE_LINKS NODE_DIRECTORY "/clone"
 

@@ -35,7 +35,6 @@
 #include "store/shared/storage_faults.h"
 #include "store/shared/vitals.h"
 
-#define SLOT_DIRECTORY "pg_replslot/" SLOT_NAME
 /* pg_basebackup accepts no lower rate. */
 #define CLONE_RATE_MIN_KB 32
 
@@ -350,49 +349,8 @@ static void take_shared_setting(const struct control *control, const char *name)
 		SetConfigOption(name, linitial(values), PGC_SIGHUP, PGC_S_FILE);
 }
 
-static void keep_file(const char *path, const char *staged)
-{
-	if (link(path, staged) != 0 && errno != EEXIST && errno != ENOENT)
-		ereport(LOG, (errcode_for_file_access(),
-					  errmsg("could not link file \"%s\" to \"%s\": %m", path, staged)));
-}
-
-/*
- * U26: the archive may yet need segments that only this node has.  So the clone inherits those that are complete and part of the primary's
- * history, and the slot that retains them.  Its recovery never reads them.
- */
-static void keep_unarchived_wal(const struct control *control)
-{
-	struct wal_position own =
-		control->nodes[control_place(control, (uint32) paxoskv_node_id)].report.position;
-	XLogSegNo first = control->archived_lsn / wal_segment_size;
-	XLogSegNo end =
-		(own.timeline == control->term ? own.lsn : Min(own.lsn, control->fork.lsn)) / wal_segment_size;
-	ListCell *cell;
-
-	/* Data that is replaced on an order may not be the cluster's. */
-	if (first == 0 || first >= end || node_file->is_disowned || file_exists(REPLACE_SIGNAL_FILE))
-		return;
-	foreach (cell, file_names_in(XLOGDIR))
-	{
-		const char *name = lfirst(cell);
-		TimeLineID timeline;
-		XLogSegNo segment = 0;
-
-		if (IsXLogFileName(name))
-			XLogFromFileName(name, &timeline, &segment, wal_segment_size);
-		if (segment >= first && segment < end)
-			keep_file(file_join(XLOGDIR, name), file_join(WAL_STAGE, name));
-	}
-	if (!file_exists(SLOT_DIRECTORY "/state"))
-		return;
-	file_make_directory(STAGE "/" SLOT_DIRECTORY);
-	keep_file(SLOT_DIRECTORY "/state", STAGE "/" SLOT_DIRECTORY "/state");
-	fsync_fname(STAGE "/" SLOT_DIRECTORY, true);
-}
-
 /* A page with a bad checksum on the primary is no reason to leave the cluster without a standby. */
-static bool stage_clone(const struct control *control)
+bool rejoin_stage_clone(const struct control *control)
 {
 	List *words = list_make5("pg_basebackup", "--dbname=" TUNNEL_CONNINFO, "--pgdata=" STAGE,
 							 "--checkpoint=fast", psprintf("--waldir=%s/" WAL_STAGE, DataDir));
@@ -428,14 +386,6 @@ static bool stage_clone(const struct control *control)
 	if (filled != NULL)
 		disk_report_filled(parts, filled);
 	return false;
-}
-
-bool rejoin_stage_clone(const struct control *control)
-{
-	if (!stage_clone(control))
-		return false;
-	keep_unarchived_wal(control);
-	return true;
 }
 
 void rejoin_order_install(void)
@@ -498,6 +448,7 @@ void rejoin_forget_cluster(void)
 		fsync_fname(log_directory, true);
 	file_remove_tree(NODE_DIRECTORY);
 	remove_stage();
+	file_remove_tree(UNARCHIVED_WAL);
 	file_remove_tree(RESTORED_FILE);
 }
 

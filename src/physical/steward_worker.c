@@ -378,6 +378,8 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 			timelines_forget_after(stock->needed.timeline);
 			restart(SIGINT, "to leave a timeline of which it has no WAL");
 		case ACTION_INSTALL:
+			if (!steward_is_foreign(stock, control))
+				archiving_keep_segments(control, stock->replayed);
 			rejoin_order_install();
 			restart(SIGQUIT, "to install the clone");
 		case ACTION_DISCARD:

@@ -82,7 +82,7 @@ func (r *physicalRun) strike(number int, f fault) effect {
 	// Only a new timeline can leave a node with WAL that the primary lacks.
 	mayDiverge := r.term != term && !f.isClean
 	for _, n := range r.members() {
-		if !f.mayClone && n.log.count(clonedMessage) > n.explainedClones(mayDiverge) {
+		if !f.mayClone && n.log.count(clonedMessage) > n.explainedClones(mayDiverge && n != r.replica) {
 			r.needlessClones = append(r.needlessClones, fmt.Errorf("%v was cloned after %s", n, occasion))
 		}
 		if err := n.checkForeignFiles(); err != nil {
