@@ -135,9 +135,14 @@ static void on_authentication(Port *port, int status)
 
 static PlannedStmt *on_planner(Query *query, const char *text, int options, ParamListInfo parameters)
 {
+	bool had_used_snapshot = plain_reads_before_planning();
+	PlannedStmt *plan;
+
 	barrier_views_rewrite(query);
 	guard_setting_hide_from_dump(query, text);
-	return next_planner(query, text, options, parameters);
+	plan = next_planner(query, text, options, parameters);
+	plain_reads_after_planning(had_used_snapshot);
+	return plan;
 }
 
 static void on_rel_pathlist(PlannerInfo *root, RelOptInfo *relation, Index index, RangeTblEntry *entry)

@@ -9,6 +9,7 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "lib/ilist.h"
 #include "miscadmin.h"
 #include "replication/walsender.h"
 #include "storage/predicate.h"
@@ -33,6 +34,17 @@ static struct
 	bool has_used_snapshot;
 	bool has_waited;
 } transaction;
+
+/* The snapshot with which the STABLE functions of one query read keys.  It lives in that query's memory, and that query's older one holds back VACUUM. */
+typedef struct FunctionSnapshot
+{
+	dlist_node node;
+	const QueryDesc *caller;
+	SnapshotData snapshot;
+	MemoryContextCallback on_reset;
+} FunctionSnapshot;
+
+static dlist_head function_snapshots = DLIST_STATIC_INIT(function_snapshots);
 
 /* Whether the last top-level utility statement is from pg_dump or pg_restore. */
 static bool is_dump;
@@ -97,11 +109,9 @@ static void wait_for_keys(void)
 	(void) client_wait_for_read(client_await_standby((ReadLevel) paxoskv_read_consistency));
 }
 
-static TransactionId *copy_xids(const TransactionId *xids, Size n)
+static TransactionId *copy_xids(MemoryContext memory, const TransactionId *xids, Size n)
 {
-	return n == 0 ? NULL
-				  : memcpy(MemoryContextAlloc(TopTransactionContext, n * sizeof(*xids)), xids,
-						   n * sizeof(*xids));
+	return n == 0 ? NULL : memcpy(MemoryContextAlloc(memory, n * sizeof(*xids)), xids, n * sizeof(*xids));
 }
 
 /* Unlike GetLatestSnapshot(), this also works in a function that a parallel plan calls.  The result is valid until the next call. */
@@ -118,8 +128,8 @@ static void advance(Snapshot snapshot, const SnapshotData *latest)
 	Assert(snapshot->copied);
 	Assert(TransactionIdPrecedesOrEquals(snapshot->xmin, latest->xmin));
 
-	snapshot->xip = copy_xids(latest->xip, latest->xcnt);
-	snapshot->subxip = copy_xids(latest->subxip, (Size) latest->subxcnt);
+	snapshot->xip = copy_xids(TopTransactionContext, latest->xip, latest->xcnt);
+	snapshot->subxip = copy_xids(TopTransactionContext, latest->subxip, (Size) latest->subxcnt);
 	snapshot->xcnt = latest->xcnt;
 	snapshot->subxcnt = latest->subxcnt;
 	snapshot->suboverflowed = latest->suboverflowed;
@@ -158,6 +168,33 @@ static QueryRun *find_caller(Snapshot snapshot)
 	return caller;
 }
 
+static void forget_function_snapshot(void *kept)
+{
+	dlist_delete(&((FunctionSnapshot *) kept)->node);
+}
+
+/* A STABLE function must give one answer throughout a query, or a policy that calls it would show the rows of several states. */
+static Snapshot function_snapshot(const QueryRun *caller)
+{
+	FunctionSnapshot *kept;
+	Snapshot latest;
+	dlist_iter iter;
+
+	dlist_foreach(
+		iter, &function_snapshots) if ((kept = dlist_container(FunctionSnapshot, node, iter.cur))->caller ==
+									   caller->query) return &kept->snapshot;
+	latest = take_snapshot(false);
+	kept = MemoryContextAlloc(caller->memory, sizeof(*kept));
+	*kept = (FunctionSnapshot){.caller = caller->query,
+							   .snapshot = *latest,
+							   .on_reset = {.func = forget_function_snapshot, .arg = kept}};
+	kept->snapshot.xip = copy_xids(caller->memory, latest->xip, latest->xcnt);
+	kept->snapshot.subxip = copy_xids(caller->memory, latest->subxip, (Size) latest->subxcnt);
+	MemoryContextRegisterResetCallback(caller->memory, &kept->on_reset);
+	dlist_push_head(&function_snapshots, &kept->node);
+	return &kept->snapshot;
+}
+
 /* ---------------------------------------------------------------- hooks */
 
 /* The old snapshot may be in use by a query that is half done, so this one gets its own.  Returns false if it needs none. */
@@ -172,7 +209,8 @@ static bool replace_snapshot(QueryDesc *query)
 		wait_for_keys();
 	if (caller != NULL)
 		caller->has_waited = true;
-	query->snapshot = RegisterSnapshot(take_snapshot(false));
+	/* This makes a copy. */
+	query->snapshot = RegisterSnapshot(caller != NULL ? function_snapshot(caller) : take_snapshot(false));
 	query->snapshot->curcid = old->curcid;
 	UnregisterSnapshot(old);
 	return true;
@@ -220,6 +258,17 @@ void plain_reads_before_utility(const Node *command)
 		wait_for_keys();
 		advance(GetActiveSnapshot(), take_snapshot(false));
 	}
+}
+
+bool plain_reads_before_planning(void)
+{
+	return transaction.has_used_snapshot;
+}
+
+/* The planner runs STABLE functions for its estimates.  Nobody sees their results, so they must not keep a fixed snapshot from advancing. */
+void plain_reads_after_planning(bool had_used_snapshot)
+{
+	transaction.has_used_snapshot = had_used_snapshot;
 }
 
 void plain_reads_note_snapshot(void)

@@ -39,6 +39,9 @@ extern void plain_reads_note_scan(const RelOptInfo *relation, RangeTblEntry *ent
 extern int plain_reads_start(QueryDesc *query, int flags);
 /* The same for a utility statement, which statement_nesting already counts. */
 extern void plain_reads_before_utility(const Node *command);
+/* The result of the first is the argument of the second. */
+extern bool plain_reads_before_planning(void);
+extern void plain_reads_after_planning(bool had_used_snapshot);
 /* Something other than the executor may have used the transaction's snapshot. */
 extern void plain_reads_note_snapshot(void);
 extern void plain_reads_end_transaction(void);

@@ -23,6 +23,7 @@ CREATE FUNCTION inlined() RETURNS SETOF text STABLE LANGUAGE sql AS \$\$$query\$
 CREATE FUNCTION stable_sql(int) RETURNS text STABLE PARALLEL SAFE LANGUAGE sql AS \$\$$query\$\$;
 CREATE FUNCTION stable_plpgsql(int) RETURNS text STABLE LANGUAGE plpgsql AS \$\$BEGIN RETURN ($query); END\$\$;
 CREATE FUNCTION volatile_plpgsql() RETURNS text LANGUAGE plpgsql AS \$\$BEGIN RETURN ($query); END\$\$;
+CREATE FUNCTION flag_name() RETURNS text STABLE LANGUAGE sql AS \$\$SELECT 'flag' FROM numbers LIMIT 1\$\$;
 CREATE ROLE app IN ROLE paxoskv_reader
 SQL
 
@@ -61,6 +62,7 @@ subtest 'a node that lags' => sub {
 		'a function in a parallel worker' => [ $parallel, q{SELECT DISTINCT 'new' FROM numbers WHERE stable_sql(n) = 'new'} ],
 		'REPEATABLE READ' => [ 'BEGIN ISOLATION LEVEL REPEATABLE READ', $query, $query ],
 		'SERIALIZABLE' => [ 'BEGIN ISOLATION LEVEL SERIALIZABLE; SAVEPOINT s', $query, $query ],
+		'a plan whose estimate runs a query' => [ 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'SELECT value FROM paxoskv.data WHERE key = flag_name()' ],
 		'SERIALIZABLE by default' => [ 'SET default_transaction_isolation = serializable', $query ]);
 	my %session = map { $_ => session($cases{$_}[0]) } keys %cases;
 	my $exporter = session('BEGIN ISOLATION LEVEL REPEATABLE READ');
@@ -114,6 +116,18 @@ subtest 'round trips' => sub {
 
 is($cluster->query($reader, "BEGIN; INSERT INTO copies VALUES ('own'); SELECT count(*) FROM copies, flag WHERE copies.value = 'own'; ROLLBACK"),
 	1, 'the new snapshot has the changes of its own transaction');
+
+subtest 'a STABLE function' => sub {
+	my $session = session("BEGIN; DECLARE c CURSOR FOR SELECT stable_sql(n) FROM numbers; FETCH c");
+	my $overwrite = q{paxos_put('flag', 'row ' || n)};
+
+	is($cluster->query($reader, "SELECT count(DISTINCT a), count(DISTINCT b) FROM (SELECT stable_sql(n) AS a, stable_plpgsql(n) AS b, $overwrite FROM numbers) AS t"),
+		'1|1', 'sees the same keys throughout a statement');
+	is(result($session->ask('FETCH c')), 'newer', '... and throughout a cursor');
+	is(result($session->ask('SELECT stable_sql(1)')), 'row 20', '... but current ones in the next statement');
+	$session->ask('COMMIT');
+	$cluster->put($reader, 'flag', 'newer');
+};
 
 subtest 'a node without a majority' => sub {
 	$cluster->kill($_) for grep { $_ != $reader } $cluster->ids;
