@@ -70,7 +70,8 @@ typedef struct Link
 	List *addresses;
 	int current;
 	PGconn *connection;
-	char *conninfo; /* that it was made with */
+	char *conninfo;    /* that it was made with */
+	bool requires_tls; /* likewise */
 	LinkState state;
 	LinkSession session;
 	WaitEventSet *input; /* for an established connection, which saves five system calls in each wait */
@@ -301,6 +302,23 @@ static void list_hosts(const struct address_list *list, const char **host, const
 	}
 }
 
+static bool requires_tls(void)
+{
+	return strcmp(GetConfigOption("paxoskv.tls", false, false), "require") == 0;
+}
+
+/* Whoever chooses an sslmode also decides on channel binding, which would rule out logins by certificate, and most poolers. */
+static bool has_own_sslmode(void)
+{
+	PQconninfoOption *options = PQconninfoParse(psprintf("port=1 %s", paxoskv_shard_conninfo), NULL);
+	bool is_set = false;
+
+	for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
+		is_set |= strcmp(option->keyword, "sslmode") == 0 && option->val != NULL;
+	PQconninfoFree(options);
+	return is_set;
+}
+
 /* Later keywords override earlier ones, and the first "dbname" is expanded. */
 static PGconn *start_connection(const char *host, const char *port, const struct address_list *list)
 {
@@ -321,7 +339,11 @@ static PGconn *start_connection(const char *host, const char *port, const struct
 	appendStringInfoString(&conninfo, "dbname='");
 	for (const char *c = paxoskv_database; *c != '\0'; c++)
 		appendStringInfo(&conninfo, "%s%c", *c == '\'' || *c == '\\' ? "\\" : "", *c);
-	appendStringInfo(&conninfo, "' %s", paxoskv_shard_conninfo);
+	appendStringInfoString(&conninfo, "' ");
+	/* Channel binding authenticates the server without a CA.  A Unix socket has no TLS. */
+	if (requires_tls() && host[0] != '/' && host[0] != '@' && !has_own_sslmode())
+		appendStringInfoString(&conninfo, "sslmode=require channel_binding=require ");
+	appendStringInfoString(&conninfo, paxoskv_shard_conninfo);
 	values[3] = conninfo.data;
 	list_hosts(list, &values[4], &values[5]);
 	return PQconnectStartParams(keywords, values, true);
@@ -361,6 +383,7 @@ static const char *open_link(Link *link, uint64 deadline)
 	if (link->conninfo != NULL)
 		pfree(link->conninfo);
 	link->conninfo = MemoryContextStrdup(TopMemoryContext, paxoskv_shard_conninfo);
+	link->requires_tls = requires_tls();
 	link->connection = start_connection(host, port, &list);
 	if (link->connection != NULL)
 		ReserveExternalFD();
@@ -457,7 +480,7 @@ static bool is_usable(Link *link)
 {
 	if (link->state == LINK_POSTED)
 		drain_link(link);
-	if (link->connection == NULL || link->state != LINK_IDLE ||
+	if (link->connection == NULL || link->state != LINK_IDLE || link->requires_tls != requires_tls() ||
 		strcmp(link->conninfo, paxoskv_shard_conninfo) != 0)
 		return false;
 	/* The first read may get only the server's last message. */
