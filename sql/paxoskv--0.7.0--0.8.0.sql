@@ -19,3 +19,8 @@ CREATE OR REPLACE FUNCTION @extschema@.paxos_keep_history(
 RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_keep_history'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+SELECT pg_catalog.pg_extension_config_dump(
+	'paxoskv.kv', 'WHERE partition OPERATOR(pg_catalog.<>) ALL (''{paxoskv:cluster,paxoskv:commits,paxoskv:leases}''::pg_catalog.text[])'
+		' OR (partition OPERATOR(pg_catalog.=) ''paxoskv:cluster'' AND pg_catalog.starts_with(key, ''policy/''))'
+		' OR (partition OPERATOR(pg_catalog.=) ''paxoskv:leases'' AND pg_catalog.starts_with(key, ''key/''))');

@@ -65,9 +65,11 @@ ALTER TABLE paxoskv.kv ENABLE ROW LEVEL SECURITY;
 CREATE POLICY key_privileges ON paxoskv.kv USING (paxoskv.may_read(partition, key));
 
 -- pg_dump takes the keys with their privileges and quotas, but nothing that makes this server a node of its cluster.
+-- Of leases it takes only the rows that say which keys are attached, so that the new cluster deletes those keys.
 SELECT pg_catalog.pg_extension_config_dump(
 	'paxoskv.kv', 'WHERE partition OPERATOR(pg_catalog.<>) ALL (''{paxoskv:cluster,paxoskv:commits,paxoskv:leases}''::pg_catalog.text[])'
-		' OR (partition OPERATOR(pg_catalog.=) ''paxoskv:cluster'' AND pg_catalog.starts_with(key, ''policy/''))');
+		' OR (partition OPERATOR(pg_catalog.=) ''paxoskv:cluster'' AND pg_catalog.starts_with(key, ''policy/''))'
+		' OR (partition OPERATOR(pg_catalog.=) ''paxoskv:leases'' AND pg_catalog.starts_with(key, ''key/''))');
 
 -- No row until the apply worker writes it.
 CREATE TABLE paxoskv.state (

@@ -485,6 +485,20 @@ void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renew
 		(void) put_terms(change, key, (struct lease_terms){.ttl_ms = 1});
 }
 
+/* A lease's name begins with a slot, so the attachments from a dump precede all that this cluster has made. */
+void lease_change_end_restored_keys(LeaseChange *change)
+{
+	LeaseWalk walk;
+	LeaseRow row;
+	Lease lease;
+
+	lease_walk_begin(&walk, "key/", "key0", ForwardScanDirection);
+	while (change->n < KEYS_ENDED_MAX && lease_walk_next(&walk, &row) &&
+		   !lease_find_named(pnstrdup(row.key + strlen("key/"), LEASE_NAME_LENGTH), &lease))
+		end_key(change, &row);
+	lease_walk_end(&walk);
+}
+
 static const char *closed_key(uint64 number)
 {
 	return psprintf("closed/" UINT64_FORMAT, number);

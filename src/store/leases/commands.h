@@ -84,6 +84,8 @@ extern void lease_change_place(LeaseChange *change, const Lease *lease);
 extern void lease_change_renew_node(LeaseChange *change);
 /* Ends it with its place and its keys.  The command fails if one of its keys has changed since, or another was attached. */
 extern void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renewed);
+/* K5: deletes some of the keys that a restored dump has attached to leases that it does not contain.  Adds nothing once all are gone. */
+extern void lease_change_end_restored_keys(LeaseChange *change);
 /* K14: takes its number away, so that nothing can be attached any more.  */
 extern void lease_change_close(LeaseChange *change, const Lease *lease);
 /* Returns NULL unless the lease that had this number is closed, and has not been ended yet. */

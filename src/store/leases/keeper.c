@@ -81,6 +81,7 @@ typedef struct LeaseWorker
 	bool has_holders;
 	bool has_long; /* in this turn, where it leads */
 	bool has_more; /* to end than one command does */
+	bool has_ended_restored_keys;
 	struct log_limit errors;
 } LeaseWorker;
 
@@ -350,6 +351,22 @@ static void end_those(LeaseWorker *worker)
 		end_unless_held(worker, &lasting);
 }
 
+/* K5: a dump leaves this to the new cluster, because only a command also corrects the usage of quotas. */
+static void end_restored_keys(LeaseWorker *worker)
+{
+	LeaseChange change = {0};
+
+	if (worker->has_ended_restored_keys)
+		return;
+	PushActiveSnapshot(GetLatestSnapshot());
+	lease_change_end_restored_keys(&change);
+	PopActiveSnapshot();
+	if (change.n == 0)
+		worker->has_ended_restored_keys = true;
+	else
+		worker->has_more |= lease_change_submit(&change).succeeded;
+}
+
 /* ---------------------------------------------------------------- turns */
 
 static void tick(LeaseWorker *worker)
@@ -393,6 +410,7 @@ static void do_turn(void *state)
 		raise_cluster_version_after_upgrade();
 		reach_line_start(applied);
 		old_requests_declare(applied);
+		end_restored_keys(worker);
 		worker->has_more |= expiry_delete_keys(budget);
 		worker->has_more |= history_trim(budget);
 	}

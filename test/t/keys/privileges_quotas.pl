@@ -163,9 +163,12 @@ is(policy_on($cluster, $lagging), $enforced, 'they survive a snapshot');
 $cluster->query($leader, q{SELECT paxos_lease_put(paxos_lease('1 h'), 'leased', 'x', 'team');
 	CREATE ROLE archiver LOGIN IN ROLE paxoskv_backup; CREATE ROLE dumper LOGIN IN ROLE pg_read_all_data});
 is(join('|', ($ctl->run('-U', 'archiver', 'backup', "$directory/backup"))[0]), 0, 'a member of paxoskv_backup takes a backup');
-$cluster->query($leader, 'SELECT paxos_end_lease(lease) FROM paxoskv.leases');
+$cluster->query($leader, q{SELECT paxos_lease_put(lease, 'detached', 'x') FROM paxoskv.leases; SELECT paxos_put('detached', 'permanent');
+	SELECT count(paxos_lease_put(lease, 'many/' || i, 'x')) FROM (SELECT paxos_lease('1 h') FROM generate_series(1, 3)) AS l (lease),
+		generate_series(lease * 1000, lease * 1000 + 399) AS i});
 command_ok([ 'pg_dump', '-d', $cluster->node($leader)->connstr('postgres'), '-U', 'dumper', '-f', "$directory/dump" ],
 	'a member of pg_read_all_data takes a dump');
+$cluster->query($leader, 'SELECT paxos_end_lease(lease) FROM paxoskv.leases');
 
 my $restored = PaxosKV::Cluster->new(nodes => 1);
 my $restored_ctl = PaxosKV::Ctl->new($restored);
@@ -181,7 +184,9 @@ $reloaded->start(1);
 $reloaded->node(1)->command_ok([ 'psql', '-Xq1', '-v', 'ON_ERROR_STOP=1', '-d', 'postgres', '-f', "$directory/dump", '-c', $roles ],
 	'the dump is restored');
 $reloaded->put(1, 'first', 'write');
-is(policy_on($reloaded, 1), $enforced, '... with them too');
+$reloaded->comes_to_show(1, q{SELECT string_agg(key, ' ') FROM paxoskv.kv WHERE key ~ '^(leased$|detached$|many/|key/)'}, 'detached',
+	'... and the keys that had a lease are deleted');
+is(policy_on($reloaded, 1), $enforced, '... with its grants and quotas, and without the usage of those keys');
 $reloaded->stop(1);
 
 # ---------------------------------------------------------------- primary mode
