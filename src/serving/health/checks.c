@@ -6,6 +6,7 @@
 #include "postgres.h"
 
 #include "datatype/timestamp.h"
+#include "utils/guc.h"
 
 #include "serving/health/checker.h"
 #include "serving/health/evidence.h"
@@ -339,6 +340,35 @@ static void check_shared_configuration(Checker *checker)
 			   "configuration.");
 }
 
+/* Only a new data directory needs that setting, so it need not be in effect yet. */
+static bool files_set_join(void)
+{
+	ConfigVariable *lines = NULL;
+	ConfigVariable *last = NULL;
+	bool is_set = false;
+
+	(void) ParseConfigFile(ConfigFileName, false, NULL, 0, 0, DEBUG3, &lines, &last);
+	(void) ParseConfigFile(PG_AUTOCONF_FILENAME, false, NULL, 0, 0, DEBUG3, &lines, &last);
+	for (const ConfigVariable *line = lines; line != NULL; line = line->next)
+		if (line->name != NULL && pg_strcasecmp(line->name, "paxoskv.join") == 0)
+			is_set = line->value[0] != '\0';
+	return is_set;
+}
+
+/* F1: this is only advice, because whatever starts the server may give an empty one other settings, as the container image does. */
+static void check_rejoining(Checker *checker)
+{
+	if (paxoskv_physical || checker->evidence->n_nodes < 2 || paxoskv_peers[0] == '\0' ||
+		strchr(paxoskv_peers, ',') != NULL || paxoskv_join[0] != '\0' || files_set_join())
+		return;
+	checker->health.advice = (HealthProblem){
+		HEALTHY, (uint32) paxoskv_node_id, checker->check,
+		psprintf("Node %d could form a second cluster if it lost its data, because its paxoskv.peers lists "
+				 "only itself.",
+				 paxoskv_node_id),
+		"Set paxoskv.join on that node to the addresses of the other members. It needs no restart now."};
+}
+
 /* The comparison above goes by the files, because the values in effect also differ during a rolling restart. */
 static void check_restart(Checker *checker)
 {
@@ -547,6 +577,7 @@ static const struct
 	{"configuration", check_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_shared_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_restart, EACH_LIVE_MEMBER, IF_CURRENT},
+	{"configuration", check_rejoining, ONCE, ALWAYS},
 	{"certificate", check_certificates, EACH_LIVE_MEMBER, ALWAYS},
 };
 

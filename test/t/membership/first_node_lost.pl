@@ -12,6 +12,12 @@ $cluster->put(1, 'apple', 'green');
 my %address = (1 => '127.0.0.1:' . $cluster->peer_port(1), map { $_ => $cluster->new_server($_) } 2, 3);
 $cluster->query(1, "SELECT paxos_add_node($_, '$address{$_}')") for 2, 3;
 
+my $health = q{SELECT verdict, node_id, problem ~ 'second cluster' FROM paxos_health()};
+$cluster->comes_to_show(1, $health, 'healthy|1|t', 'health on the first node warns of its configuration');
+$cluster->comes_to_show(2, $health, 'healthy||', '... but not on a node that has joined');
+$cluster->query(1, qq{ALTER SYSTEM SET "paxoskv.join" = '$address{2}'});
+$cluster->comes_to_show(1, $health, 'healthy||', '... nor once paxoskv.join is in its files');
+
 $cluster->discard(1);
 my $node = $cluster->add_node(1);
 $cluster->start(1);
