@@ -272,6 +272,8 @@ static void override_settings(void)
 {
 	static const WorkerSetting settings[] = {{"role", "none"},
 											 {"search_path", "pg_catalog"},
+											 {"client_encoding", "SQL_ASCII"},
+											 {"default_transaction_isolation", "read committed"},
 											 {"event_triggers", "off"},
 											 {"idle_session_timeout", "0"},
 											 {"statement_timeout", "0"},
@@ -323,9 +325,12 @@ static void check_request(uint32 node_id, const char *request)
 	}
 	else if (am_walsender)
 	{
-		/* U47: the clone may replace the only other copy of what this node has lost since its last comparison. */
-		while (!copy_is_freshly_checked())
-			pause_or_refuse(term, deadline);
+		/*
+		 * U47: the clone may replace the only other copy of what this node has lost since its last comparison.  But a comparison can take
+		 * longer than any login may, and a later finding still stops the clone.
+		 */
+		while (!copy_is_freshly_checked() && request_time_left(deadline) > 0)
+			pause_or_refuse(term, request_deadline());
 		copy_refuse_if_incomplete();
 		reserve_admit_clone(node_id);
 	}
@@ -338,6 +343,9 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 		check_request(node_id, request);
 	peer_id = node_id;
 	override_settings();
+	/* U46: the owner of any database can keep it locked, and a login that waits for that does not notice that its client has given up. */
+	if (!am_walsender && strcmp(port->database_name, paxoskv_database) != 0)
+		SetConfigOption("lock_timeout", "1s", PGC_SUSET, PGC_S_OVERRIDE);
 	am_db_walsender = false;
 	become_superuser(port);
 }
