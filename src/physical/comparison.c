@@ -35,10 +35,12 @@
 #include "physical/tunnel.h"
 #include "serving/term/term.h"
 #include "store/client/request.h"
+#include "store/shared/injection.h"
 #include "store/shared/workers.h"
 
 #define POLL_MS 50
 #define WHOLE_FILE (-1)
+#define SAMPLES_PER_FILE 8
 #define QUERY_SETTINGS "SET jit = off; SET lock_timeout = '1s'; "
 #define TABLESPACE_PATH "'" TABLESPACES "/' || t.oid || '/" TABLESPACE_VERSION_DIRECTORY "'"
 
@@ -62,7 +64,8 @@ static const char listing_query[] = QUERY_SETTINGS
 /*
  * Each row is a suspect's index, the version of its database's row, and the first bytes of its page.  A file is truncated or removed only
  * after that has been logged, but under a lock that keeps writers out.  So the locks are read first, and pg_relation_size() then makes the catalog
- * current.  A hash index writes its last page before it flushes the WAL for that, so a crash can leave such a page on one node.
+ * current.  A hash index writes its last page before it flushes the WAL for that, so a crash can leave such a page on one node.  An index build may log
+ * its pages only at its end, and a concurrent one is in the catalog before that, or forever if it fails.
  */
 static const char evidence_query[] = QUERY_SETTINGS
 	"SELECT concat(i, ' ', d.xmin, ' ',"
@@ -72,6 +75,7 @@ static const char evidence_query[] = QUERY_SETTINGS
 	" LEFT JOIN pg_class AS c ON c.oid = pg_filenode_relation(tablespace::oid, filenode::oid)"
 	" WHERE CASE WHEN filenode = 0 THEN (pg_stat_file(path, true)).isdir"
 	" WHEN c.oid IS NULL OR (page >= 0 AND relam IN (SELECT oid FROM pg_am WHERE amname = 'hash')) THEN false"
+	" WHEN c.oid IN (SELECT indexrelid FROM pg_index WHERE NOT indisready) THEN false"
 	" WHEN c.oid IN (SELECT relation FROM pg_locks"
 	"  WHERE mode ~ '^(Share|ShareRowExclusive|Exclusive|AccessExclusive)Lock') THEN false"
 	" WHEN pg_relation_size(c.oid) IS NULL THEN false"
@@ -143,7 +147,10 @@ static XLogRecPtr page_lsn(const Suspect *suspect)
 	return PageGetLSN((Page) &header);
 }
 
-/* Replay fills the gaps of a short file with zeros.  A page that is older than the last checkpoint cannot still be waiting in a buffer. */
+/*
+ * Replay fills the gaps of a short file with zeros.  A page that is older than the last checkpoint cannot still be waiting in a buffer.  But
+ * a GiST build writes its pages with a fake LSN, which says nothing about their age.
+ */
 static bool is_lacking(const Suspect *suspect)
 {
 	TimeLineID timeline;
@@ -153,7 +160,8 @@ static bool is_lacking(const Suspect *suspect)
 		return size_of(suspect->path) < 0;
 	GetOldestRestartPoint(&redo, &timeline);
 	return size_of(suspect->path) < suspect->offset + BLCKSZ ||
-		   (page_lsn(suspect) < redo && is_page_new(suspect->path, suspect->offset));
+		   (page_lsn(suspect) >= FirstNormalUnloggedLSN && page_lsn(suspect) < redo &&
+			is_page_new(suspect->path, suspect->offset));
 }
 
 /* ---------------------------------------------------------------- suspects */
@@ -185,18 +193,21 @@ static void add_suspect(Peer *peer, const char *path, int64 offset)
 	}
 }
 
-/* Truncation leaves empty segments behind, so only the first one has to exist. */
+/*
+ * Truncation leaves empty segments behind, so only the first one has to exist.  Replay can create a lost file and restore any of its pages, before
+ * or during the comparison, so this takes samples from the whole part that may have been lost.
+ */
 static void examine_file(Peer *peer, const char *path, int64 peer_size)
 {
 	int64 size = size_of(path);
-	int64 initial_size = TYPEALIGN_DOWN(BLCKSZ, Min(initial_sizes_find(path), peer_size));
+	int64 first = TYPEALIGN_DOWN(BLCKSZ, Min(initial_sizes_find(path), Max(size, 0)));
+	int64 step = (Max(peer_size - first, 0) / BLCKSZ / SAMPLES_PER_FILE + 1) * BLCKSZ;
 
 	if (size < 0 && strchr(strrchr(path, '/'), '.') == NULL)
 		add_suspect(peer, path, WHOLE_FILE);
-	else if (Max(size, 0) < peer_size)
-		add_suspect(peer, path, TYPEALIGN_DOWN(BLCKSZ, Max(size, 0)));
-	if (initial_size < Min(size, peer_size) && is_page_new(path, initial_size))
-		add_suspect(peer, path, initial_size);
+	for (int64 offset = first; offset < peer_size; offset += step)
+		if (size < offset + BLCKSZ || is_page_new(path, offset))
+			add_suspect(peer, path, offset);
 }
 
 static void add_database(Peer *peer, Oid oid, const char *name)
@@ -360,8 +371,10 @@ static const char *find_lack(Peer *peer)
 	const Suspect *suspect;
 	ListCell *cell;
 
-	if (!list_suspects(peer) || (narrow_down(peer, gather_evidence) == NULL && peer->prepared == NIL) ||
-		!catch_up(peer))
+	if (!list_suspects(peer))
+		return NULL;
+	injection_point("files_listed");
+	if ((narrow_down(peer, gather_evidence) == NULL && peer->prepared == NIL) || !catch_up(peer))
 		return NULL;
 	foreach (cell, peer->prepared)
 		if (is_forgotten(lfirst_oid(cell)))

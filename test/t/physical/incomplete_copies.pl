@@ -43,6 +43,18 @@ sub is_repaired
 	return $cluster->expect_no_more;
 }
 
+# Starts the node again after the code has run.  Its first comparison waits at that injection point.
+sub restart_suspended
+{
+	my ($id, $point, $meanwhile) = @_;
+	$cluster->suspend_at($id, $point);
+	$cluster->stop($id);
+	$cluster->{suspensions}{$id}{offset} = -s $cluster->node($id)->logfile;
+	$meanwhile->();
+	$cluster->start($id);
+	return $cluster->wait_until_suspended($id);
+}
+
 $cluster->change("CREATE TABLE orders AS SELECT generate_series(1, $n_rows) AS n; CREATE TABLE empty (); VACUUM FREEZE orders");
 
 subtest 'what PostgreSQL itself makes differ' => sub {
@@ -85,6 +97,84 @@ subtest 'files that a standby has dropped before the primary' => sub {
 	is($cluster->try($id, 'SELECT count(*) FROM orders')->{out}, $n_rows, 'are no finding');
 	$cluster->resume($primary);
 	$job->await;
+};
+
+subtest 'an index whose concurrent build was canceled' => sub {
+	$cluster->change(q{
+		CREATE FUNCTION span(n int) RETURNS int4range IMMUTABLE LANGUAGE plpgsql
+			AS 'BEGIN PERFORM pg_sleep(1000) WHERE n = 5000; RETURN int4range(n, n + 1); END'});
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	my $job = $cluster->client($primary);
+	$job->send('CREATE INDEX CONCURRENTLY spans ON orders USING gist (span(n))');
+	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 1);
+	$cluster->query($primary, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'");
+	$job->await;
+	checkpoint();
+	$cluster->stop($id);
+	$cluster->start($id);
+	is($cluster->try($id, 'SELECT count(*) FROM orders')->{out}, $n_rows, 'has pages that were never logged, which are no finding');
+	$cluster->change('DROP INDEX spans');
+};
+
+subtest 'a sorted GiST index that a standby has only in its buffers' => sub {
+	checkpoint();
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	restart_suspended($id, 'paxoskv copy checker', sub { $cluster->query($primary, 'CREATE INDEX points ON orders USING gist (point(n, n))') });
+	$cluster->settle;
+	$cluster->resume($id);
+	is($cluster->try($id, 'SELECT count(*) FROM orders')->{out}, $n_rows, 'is no finding, although its pages have no real LSN');
+	$cluster->change('DROP INDEX points');
+};
+
+subtest 'the owner of a database' => sub {
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	$cluster->query($primary, 'CREATE DATABASE own OWNER app');
+	# A standby lacks this file, so each comparison logs in to the database.
+	$cluster->query($primary, 'CREATE UNLOGGED TABLE carts AS SELECT 1 AS n', database => 'own');
+	$cluster->change(join ';', map { "ALTER DATABASE own SET default_transaction_$_" } 'isolation = serializable', 'read_only = on', 'deferrable = on');
+	my $job = $cluster->client($primary);
+	$job->ask('BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT count(*) FROM t');
+	$cluster->stop($id);
+	$cluster->start($id);
+	is($cluster->try($id, 'SELECT count(*) FROM orders')->{out}, $n_rows, 'cannot block a comparison with its settings');
+	$job->ask('ROLLBACK; BEGIN; SET LOCAL ROLE app; ALTER DATABASE own RENAME TO other');
+	$cluster->rejoins($id);
+	compare_now($id);
+	$cluster->wait_for_log($id, qr/could not compare its data/);
+	is($cluster->query($primary, 'SELECT count(*) FROM pg_locks WHERE NOT granted'), 0, '... and its lock leaves no logins waiting');
+	$job->ask('ROLLBACK');
+	$cluster->change('DROP DATABASE own');
+};
+
+subtest 'a comparison that takes long, as with a standby whose replay is behind' => sub {
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	$cluster->query($primary, "ALTER SYSTEM SET paxoskv.commit_timeout = '1s'; SELECT pg_reload_conf()");
+	$cluster->suspend_worker($primary, 'copy checker');
+	$cluster->permit_replacing($id);
+	ok($cluster->wait_for_log($id, qr/has replaced the data directory/), 'does not prevent a clone');
+	$cluster->resume($primary);
+	$cluster->change('ALTER SYSTEM RESET paxoskv.commit_timeout; SELECT pg_reload_conf()');
+};
+
+subtest 'a missing file that replay creates during the comparison' => sub {
+	checkpoint();
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	restart_suspended($id, 'files_listed', sub { unlink file_of($id, 'orders') });
+	$cluster->change("UPDATE orders SET n = n WHERE n = $n_rows");
+	expect_finding($id);
+	$cluster->resume($id);
+	is_repaired($id, qr/block \d+ /, 'is found');
+};
+
+subtest 'a truncated file whose first and last lost pages replay has restored' => sub {
+	checkpoint();
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	restart_suspended($id, 'paxoskv copy checker', sub { truncate file_of($id, 'orders'), 10 * 8192 });
+	$cluster->query($primary, "UPDATE orders SET n = n WHERE n = $n_rows OR ctid = '(10,1)'");
+	$cluster->change('CHECKPOINT');
+	expect_finding($id);
+	$cluster->resume($id);
+	is_repaired($id, qr/block \d+ /, 'is found');
 };
 
 my %losses = (
