@@ -255,6 +255,19 @@ subtest 'a node that wins before it has compared its files' => sub {
 	$cluster->start($absent);
 };
 
+subtest 'if every node lacks something' => sub {
+	my ($id, @others) = ($cluster->settle, $cluster->standbys);
+	my $verdict = sub { data($_[0]) . '/paxoskv/pgsql_tmp_physical/incomplete' };
+	$cluster->rejoins($_) for @others;
+	$cluster->kill($_) for @others, $id;
+	symlink 'It lacks a file.', $verdict->($_) or die $! for $cluster->ids;
+	$cluster->start($id);
+	unlink $verdict->($id) or die $!;
+	$cluster->start(@others);
+	$cluster->wait_for_log($_, qr/has replaced the data directory/) for @others;
+	is($cluster->settle, $id, 'the others elect and clone the node whose verdict was removed');
+};
+
 subtest 'a prepared transaction' => sub {
 	$cluster->change("BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'order'");
 	checkpoint();
