@@ -28,7 +28,7 @@ sub checkpoint
 sub compare_now
 {
 	my ($id) = @_;
-	my ($pid) = grep { slurp_file("/proc/$_/cmdline") =~ /copy checker/ } $cluster->pids($id);
+	my ($pid) = grep { (eval { slurp_file("/proc/$_/cmdline") } // '') =~ /copy checker/ } $cluster->pids($id);
 	return kill 'TERM', $pid;
 }
 
