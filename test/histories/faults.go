@@ -5,7 +5,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"time"
@@ -249,7 +248,7 @@ func fillDisk(c *cluster, victim *node) {
 	}
 	c.awaitWrite(c.history.now())
 	c.note("freeing the disk of %v", victim)
-	c.check(os.Remove(victim.ballast()))
+	c.check(victim.freeDisk())
 }
 
 var clockJumps = []time.Duration{5 * time.Second, 2 * time.Minute, 25 * time.Hour}

@@ -94,7 +94,7 @@ func cloneWithoutRoom(c *cluster, victim *node) {
 		c.awaitStreaming()
 	})
 	c.note("freeing the disk of %v", victim)
-	c.check(os.Remove(victim.ballast()))
+	c.check(victim.freeDisk())
 	c.onPrimary("DROP TABLE IF EXISTS filler")
 	c.proveHealth()
 }

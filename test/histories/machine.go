@@ -204,6 +204,11 @@ func (m machine) fillDiskBut(bytes int64) error {
 	return shell(`fallocate --length "$2" "$1"`, m.ballast(), strconv.FormatInt(int64(disk.Bavail)*disk.Bsize-bytes, 10))
 }
 
+// freeDisk removes that file durably, or the next power loss could bring it back.
+func (m machine) freeDisk() error {
+	return shell(`rm "$1" && sync "$2"`, m.ballast(), m.disk())
+}
+
 // isRunning tells whether any machine of this run has a process with that name.
 func isRunning(program string) bool {
 	files, _ := filepath.Glob("/proc/[0-9]*/comm")
