@@ -18,7 +18,7 @@ extern bool copy_is_incomplete(void);
 extern bool copy_is_unchecked(void);
 /* On the primary: whether a comparison has just ended.  If not, this asks for one. */
 extern bool copy_is_freshly_checked(void);
-/* At the login of a WAL sender that may take a base backup. */
+/* Before anything that can begin a base backup.  It ends the session. */
 extern void copy_refuse_if_incomplete(void);
 
 /* The rest is for the copy checker.  Whether a clone is waiting for a comparison; and the end of one that took so long. */

@@ -359,6 +359,8 @@ void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, in
 {
 	if (access != OAT_FUNCTION_EXECUTE)
 		return;
+	if (object == F_PG_BACKUP_START)
+		copy_refuse_if_incomplete();
 	if (may_be_relayed() && (builtin_traits(object) & BUILTIN_ACTS_ON_SERVER) != 0)
 		check_server_access(get_func_name(object), "()");
 	(object >= FirstNormalObjectId ? check_function : check_builtin)(object);

@@ -211,6 +211,7 @@ subtest 'a standby that has yet to clone' => sub {
 	expect_finding($id);
 	$cluster->start($id);
 	like($cluster->try($id, 'SELECT count(*) FROM orders')->{err}, qr/lacks data that another node has/, 'serves not even its first read');
+	like($cluster->try($id, "SELECT pg_backup_start('nightly', true)")->{err}, qr/cannot be copied/, '... and no backup');
 	ok($cluster->wait_for('health', sub { health($other) =~ /^$id\|Node $id lacks a file/m }), '... and health names it');
 	like($cluster->try($primary, "SELECT paxos_transfer_primary($id)", database => 'postgres')->{err}, qr/not caught up/, '... it cannot take over');
 	$cluster->kill($_) for $primary, $id;
