@@ -18,6 +18,7 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/pgarch.h"
+#include "storage/copydir.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/guc_tables.h"
@@ -132,8 +133,7 @@ static void drop_kept_segments(void)
 /* Returns false if this node does not have the file. */
 static bool queue(const char *name)
 {
-	if (access(file_join(XLOGDIR, name), F_OK) != 0 &&
-		rename(file_join(UNARCHIVED_WAL, name), file_join(XLOGDIR, name)) != 0)
+	if (access(file_join(XLOGDIR, name), F_OK) != 0)
 		return false;
 	XLogArchiveCleanup(name);
 	XLogArchiveNotify(name);
@@ -250,6 +250,26 @@ static enum job_state ask_members(XLogSegNo segment, const char *name, int file)
 	return result;
 }
 
+/* A segment from before this node's clone is copied, because PostgreSQL may remove or recycle whatever is in pg_wal. */
+static enum job_state obtain(XLogSegNo segment, const char *name)
+{
+	char *kept = file_join(UNARCHIVED_WAL, name);
+	enum job_state result;
+	int file;
+
+	(void) unlink(FETCHED_FILE);
+	if (file_exists(kept))
+	{
+		copy_file(kept, FETCHED_FILE);
+		return JOB_DONE;
+	}
+	if ((file = OpenTransientFile(FETCHED_FILE, O_WRONLY | O_CREAT)) < 0)
+		return JOB_PENDING;
+	result = ask_members(segment, name, file);
+	(void) CloseTransientFile(file);
+	return result;
+}
+
 /* A node that stays down must not make the others fill their disks.  While archiving fails, giving its segments up would free nothing. */
 static bool has_waited_in_vain(uint64 since_ms)
 {
@@ -272,14 +292,12 @@ static bool fetch(XLogSegNo segment, const char *name)
 	static uint64 due_ms = 0;
 	static uint64 supplied_ms = 0;
 	enum job_state result;
-	int file;
 
 	if (segment == settled || XLogArchiveIsReadyOrDone(name))
 		return true;
-	if (clock_ms() < due_ms || (file = OpenTransientFile(FETCHED_FILE, O_WRONLY | O_CREAT)) < 0)
+	if (clock_ms() < due_ms)
 		return false;
-	result = ask_members(segment, name, file);
-	(void) CloseTransientFile(file);
+	result = obtain(segment, name);
 	if (result == JOB_DONE || supplied_ms == 0)
 		supplied_ms = clock_ms();
 	else if (has_waited_in_vain(supplied_ms))

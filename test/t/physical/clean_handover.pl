@@ -140,6 +140,29 @@ for my $holder ('another standby', 'the former primary')
 	$cluster->start($old) if $holder !~ /former/;
 }
 
+# The archive is down for as long as the only node that has the segments needs to clone, and to become the primary again.
+{
+	my $old = $cluster->settle;
+	await_archived(switch_wal($old));
+	append_to_file("$files/outage", '');
+	my @segments = map { switch_wal($old) } 1, 2;
+	for my $id ($cluster->standbys)
+	{
+		$cluster->rejoins($id);
+		$cluster->permit_replacing($id);
+		$cluster->wait_for_log($id, qr/has replaced the data directory/);
+		$cluster->settle;
+	}
+	$cluster->diverge('INSERT INTO t VALUES (1)');
+	$cluster->start($old);
+	$cluster->settle;
+	$cluster->transfer($old);
+	unlink "$files/outage";
+	ok(await_archived($_), 'a former primary that has cloned archives its own earlier segment') for @segments;
+	my $kept = $cluster->node($old)->data_dir . '/pg_wal/pgsql_tmp_unarchived';
+	ok($cluster->wait_for('the cleanup', sub { !(() = glob "$kept/*") }), '... and then removes its copy');
+}
+
 # ---------------------------------------------------------------- the last segment
 
 my $primary = $cluster->change('INSERT INTO t VALUES (1)');
