@@ -314,7 +314,13 @@ static bool has_own_sslmode(void)
 	bool is_set = false;
 
 	for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
-		is_set |= strcmp(option->keyword, "sslmode") == 0 && option->val != NULL;
+	{
+		if (option->val == NULL)
+			continue;
+		is_set |= strcmp(option->keyword, "sslmode") == 0;
+		/* This implies verify-full, and libpq rejects it with any weaker mode. */
+		is_set |= strcmp(option->keyword, "sslrootcert") == 0 && strcmp(option->val, "system") == 0;
+	}
 	PQconninfoFree(options);
 	return is_set;
 }
