@@ -115,7 +115,7 @@ subtest 'a switchover' => sub {
 	my @sessions = $cluster->sessions(
 		[ 2, 3 ],
 		'a replication origin' =>
-		  { @boss, before => [ map { "SELECT pg_replication_origin_$_('o<#>')" } qw(create session_setup) ], after => [ 'SELECT 1' => qr/^ended 57P01: .*built-in function/ ] },
+		  { @boss, before => [ map { "SELECT pg_replication_origin_$_('o<#>')" } qw(create session_setup) ], after => [ 'SELECT 1' => qr/^ended 57P01: .*function that may have left state/ ] },
 		(map { ($_ => { before => [$_], after => [ 'SELECT 1' => qr/^ended 57P01: .*seed/ ] }) } "SELECT set_config('seed', '0.5', false)", 'BEGIN; SET seed = 0.5; ROLLBACK'),
 		'harmless functions' => { before => ['SELECT random(), clock_timestamp(), gen_random_uuid()'], after => [ 'SELECT 1' => 1 ] },
 		'SET ROLE, whose name is reused' => { before => ['SET ROLE reader'], after => [ 'SELECT current_user' => 'former_reader' ] },

@@ -29,12 +29,14 @@ $certificates->ca('ca');
 $certificates->sign($_, ca => 'ca', names => 'IP:127.0.0.1') for qw(server app other);
 my %file = map { $_ => $certificates->file($_) } map { ("$_.crt", "$_.key") } qw(ca server app other);
 
-my $cluster = PaxosKV::Serving->relay(nodes => 2, conf => "wal_level = replica\nmax_wal_senders = 5\nmax_connections = 100\n", node_conf => { 2 => <<SETTINGS });
+my $cluster = PaxosKV::Serving->relay(nodes => 2, node_conf => { 2 => "superuser_reserved_connections = 96\n" }, conf => <<SETTINGS);
+wal_level = replica
+max_wal_senders = 5
+max_connections = 100
 ssl = on
 ssl_cert_file = '$file{'server.crt'}'
 ssl_key_file = '$file{'server.key'}'
 ssl_ca_file = '$file{'ca.crt'}'
-superuser_reserved_connections = 96
 SETTINGS
 my $app = 'user=app password=apple';
 my $socket = 'host=' . $cluster->node(2)->host;
