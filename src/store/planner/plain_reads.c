@@ -180,9 +180,12 @@ static Snapshot function_snapshot(const QueryRun *caller)
 	Snapshot latest;
 	dlist_iter iter;
 
-	dlist_foreach(
-		iter, &function_snapshots) if ((kept = dlist_container(FunctionSnapshot, node, iter.cur))->caller ==
-									   caller->query) return &kept->snapshot;
+	dlist_foreach(iter, &function_snapshots)
+	{
+		kept = dlist_container(FunctionSnapshot, node, iter.cur);
+		if (kept->caller == caller->query)
+			return &kept->snapshot;
+	}
 	latest = take_snapshot(false);
 	kept = MemoryContextAlloc(caller->memory, sizeof(*kept));
 	*kept = (FunctionSnapshot){.caller = caller->query,
