@@ -343,13 +343,9 @@ static void check_shared_configuration(Checker *checker)
 /* Only a new data directory needs that setting, so it need not be in effect yet. */
 static bool files_set_join(void)
 {
-	ConfigVariable *lines = NULL;
-	ConfigVariable *last = NULL;
 	bool is_set = false;
 
-	(void) ParseConfigFile(ConfigFileName, false, NULL, 0, 0, DEBUG3, &lines, &last);
-	(void) ParseConfigFile(PG_AUTOCONF_FILENAME, false, NULL, 0, 0, DEBUG3, &lines, &last);
-	for (const ConfigVariable *line = lines; line != NULL; line = line->next)
+	for (const ConfigVariable *line = paxoskv_settings_read_files(); line != NULL; line = line->next)
 		if (line->name != NULL && pg_strcasecmp(line->name, "paxoskv.join") == 0)
 			is_set = line->value[0] != '\0';
 	return is_set;

@@ -341,7 +341,7 @@ void lockout_check_present_rules(void)
 void lockout_check_rules(const char *path, const Document *document)
 {
 	Change change = {parse_rules(HbaFileName, false), parse_rules(path, true)};
-	bool relay_needs_tls = strcmp(GetConfigOption("paxoskv.tls", false, false), "require") == 0;
+	bool relay_needs_tls = paxoskv_settings_require_tls();
 	MembersView *members = palloc(sizeof(MembersView));
 	const List *databases = list_relayed_databases();
 	ListCell *cell;

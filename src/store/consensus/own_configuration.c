@@ -248,15 +248,12 @@ static uint64 hash_value(const struct config_generic *setting, const char *value
 /* Placeholders belong to applications, and to libraries that sessions load.  The settings of preloaded ones often depend on the machine. */
 static void add_settings(StringInfo text)
 {
-	ConfigVariable *lines = NULL;
-	ConfigVariable *last = NULL;
+	ConfigVariable *lines = paxoskv_settings_read_files();
 	int custom_bytes = 0;
 	uint64 further = 0;
 	int n;
 	struct config_generic **all = compat_guc_variables(&n);
 
-	(void) ParseConfigFile(ConfigFileName, false, NULL, 0, 0, DEBUG3, &lines, &last);
-	(void) ParseConfigFile(PG_AUTOCONF_FILENAME, false, NULL, 0, 0, DEBUG3, &lines, &last);
 	for (int i = 0; i < n; i++)
 	{
 		struct config_generic *setting = all[i];

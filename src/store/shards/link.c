@@ -302,15 +302,15 @@ static void list_hosts(const struct address_list *list, const char **host, const
 	}
 }
 
-static bool requires_tls(void)
+static PQconninfoOption *parse_conninfo(void)
 {
-	return strcmp(GetConfigOption("paxoskv.tls", false, false), "require") == 0;
+	return PQconninfoParse(psprintf("port=1 %s", paxoskv_shard_conninfo), NULL);
 }
 
 /* Whoever chooses an sslmode also decides on channel binding, which would rule out logins by certificate, and most poolers. */
 static bool has_own_sslmode(void)
 {
-	PQconninfoOption *options = PQconninfoParse(psprintf("port=1 %s", paxoskv_shard_conninfo), NULL);
+	PQconninfoOption *options = parse_conninfo();
 	bool is_set = false;
 
 	for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
@@ -347,7 +347,7 @@ static PGconn *start_connection(const char *host, const char *port, const struct
 		appendStringInfo(&conninfo, "%s%c", *c == '\'' || *c == '\\' ? "\\" : "", *c);
 	appendStringInfoString(&conninfo, "' ");
 	/* Channel binding authenticates the server without a CA.  A Unix socket has no TLS. */
-	if (requires_tls() && host[0] != '/' && host[0] != '@' && !has_own_sslmode())
+	if (paxoskv_settings_require_tls() && host[0] != '/' && host[0] != '@' && !has_own_sslmode())
 		appendStringInfoString(&conninfo, "sslmode=require channel_binding=require ");
 	appendStringInfoString(&conninfo, paxoskv_shard_conninfo);
 	values[3] = conninfo.data;
@@ -358,7 +358,7 @@ static PGconn *start_connection(const char *host, const char *port, const struct
 /* libpq's message about a syntax error could quote a part of the password. */
 static bool is_valid_conninfo(void)
 {
-	PQconninfoOption *options = PQconninfoParse(psprintf("port=1 %s", paxoskv_shard_conninfo), NULL);
+	PQconninfoOption *options = parse_conninfo();
 
 	PQconninfoFree(options);
 	return options != NULL && strncmp(paxoskv_shard_conninfo, "postgres", strlen("postgres")) != 0;
@@ -389,7 +389,7 @@ static const char *open_link(Link *link, uint64 deadline)
 	if (link->conninfo != NULL)
 		pfree(link->conninfo);
 	link->conninfo = MemoryContextStrdup(TopMemoryContext, paxoskv_shard_conninfo);
-	link->requires_tls = requires_tls();
+	link->requires_tls = paxoskv_settings_require_tls();
 	link->connection = start_connection(host, port, &list);
 	if (link->connection != NULL)
 		ReserveExternalFD();
@@ -486,7 +486,8 @@ static bool is_usable(Link *link)
 {
 	if (link->state == LINK_POSTED)
 		drain_link(link);
-	if (link->connection == NULL || link->state != LINK_IDLE || link->requires_tls != requires_tls() ||
+	if (link->connection == NULL || link->state != LINK_IDLE ||
+		link->requires_tls != paxoskv_settings_require_tls() ||
 		strcmp(link->conninfo, paxoskv_shard_conninfo) != 0)
 		return false;
 	/* The first read may get only the server's last message. */

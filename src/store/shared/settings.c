@@ -618,6 +618,11 @@ void paxoskv_settings_tls(struct tls_options *to)
 	to->passphrase = NULL;
 }
 
+bool paxoskv_settings_require_tls(void)
+{
+	return tls == TLS_REQUIRE;
+}
+
 const char *paxoskv_settings_passphrase_command(void)
 {
 	return own_or_postgres("paxoskv.tls_passphrase_command", "ssl_passphrase_command");
@@ -668,4 +673,14 @@ struct config_generic *setting_find(const char *name)
 		if (pg_strcasecmp(all[i]->name, name) == 0)
 			return all[i];
 	return NULL;
+}
+
+ConfigVariable *paxoskv_settings_read_files(void)
+{
+	ConfigVariable *lines = NULL;
+	ConfigVariable *last = NULL;
+
+	(void) ParseConfigFile(ConfigFileName, false, NULL, 0, 0, DEBUG3, &lines, &last);
+	(void) ParseConfigFile(PG_AUTOCONF_FILENAME, false, NULL, 0, 0, DEBUG3, &lines, &last);
+	return lines;
 }

@@ -121,6 +121,7 @@ extern int paxoskv_settings_listen(char addresses[][PAXOS_ADDRESS_MAX + 1], int 
  * counterpart counts.  The strings are valid until the next reload.
  */
 extern void paxoskv_settings_tls(struct tls_options *tls);
+extern bool paxoskv_settings_require_tls(void);
 extern const char *paxoskv_settings_passphrase_command(void);
 /* Runs that command, and returns the length of the first line that it writes; 0 if there is no command. */
 extern int paxoskv_settings_run_passphrase_command(char *passphrase, int size);
@@ -140,5 +141,8 @@ extern void paxoskv_settings_log_directory(char directory[MAXPGPATH]);
 
 /* Returns the record of any of the server's settings, or NULL. */
 extern struct config_generic *setting_find(const char *name);
+
+/* Returns the entries of the configuration files as they are now, whether or not those are in effect.  Later ones override earlier ones. */
+extern struct ConfigVariable *paxoskv_settings_read_files(void);
 
 #endif /* PAXOSKV_SHARED_SETTINGS_H */

@@ -299,11 +299,12 @@ static enum exit_status init(struct setup *setup)
 	if (password != NULL)
 		warn_about_old_credentials(setup);
 	if (node.is_physical)
+	{
 		warn_about_superusers(setup);
-	if (node.is_physical)
 		warn_about_synchronous_standbys(setup);
-	if (node.is_physical && !local_is_standby(setup))
-		warn_about_unlogged_tables(setup);
+		if (!local_is_standby(setup))
+			warn_about_unlogged_tables(setup);
+	}
 	network_check_own(setup, node.address);
 	plan_database(setup, database);
 	if (setup->arguments->option[OPTION_FORCE] != NULL)
