@@ -196,7 +196,7 @@ extern uint32 physical_live_places(const struct control *control);
 /* U1: whether this life's first report has come back through the log.  Until then, the control state may be an old one. */
 extern bool physical_is_current(const struct control *control);
 
-/* X7: whether a member may still run version 0.6.0.  This can be deleted in 0.8.0. */
+/* X7: whether a member may still run version 0.6.0.  This can be deleted in 0.9.0. */
 extern bool physical_is_being_upgraded(void);
 /* Wakes the backend that is running a round of freshness.c, if there is one. */
 extern void physical_wake_round(void);

@@ -33,7 +33,7 @@
 /* Flags of a hello. */
 #define HELLO_HAS_CERTIFICATE 1
 #define HELLO_VERIFIES 2
-/* Flags of a claim.  Only release 0.5.0 reads the first, so 0.8.0 need not send it. */
+/* Flags of a claim.  Only release 0.5.0 reads the first, so 0.9.0 need not send it. */
 #define CLAIM_TAKES_REPORTS 1
 #define CLAIM_RESUMES 2
 #define CLAIM_IS_EARLY 4

@@ -39,7 +39,7 @@ typedef struct Claim
 	/* These are only set for the receiver. */
 	uint32 node_id;
 	uint32 procno; /* of the relay */
-	uint32 pid;    /* likewise, but 0 for release 0.5.0, a case that 0.8.0 can delete */
+	uint32 pid;    /* likewise, but 0 for release 0.5.0, a case that 0.9.0 can delete */
 } Claim;
 
 /* One end of the connection.  The callbacks return false if it is lost. */

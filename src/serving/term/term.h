@@ -85,7 +85,7 @@ typedef enum NodeFact
 	NODE_LOCALE,
 	NODE_EXTENSIONS,
 	NODE_COMPRESSION,
-	NODE_COMPARISON, /* only release 0.5.0 reads this; 0.8.0 can leave it empty */
+	NODE_COMPARISON, /* only release 0.5.0 reads this; 0.9.0 can leave it empty */
 	NODE_PROGRESS,
 	NODE_STOP_SLOT /* the term keeper appends this one: where replay has stopped, if a recovery could skip that */
 } NodeFact;
