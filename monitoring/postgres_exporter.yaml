@@ -178,7 +178,7 @@ paxoskv_standby:
     - voter: {usage: GAUGE, description: "1 if it votes"}
     - successor: {usage: GAUGE, description: "1 if it could take over"}
     - lag_bytes: {usage: GAUGE, description: "WAL that it has not replayed, or NaN"}
-    - retained_bytes: {usage: GAUGE, description: "WAL since its last checkpoint, which is retained for it, or NaN"}
+    - retained_bytes: {usage: GAUGE, description: "WAL that is retained for it, or NaN"}
     - cloned_bytes: {usage: GAUGE, description: "Progress of its clone"}
 
 paxoskv_standby_state:

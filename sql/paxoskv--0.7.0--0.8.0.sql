@@ -12,6 +12,9 @@ COMMENT ON FUNCTION @extschema@.paxos_sync(text) IS
 	'waits until local reads on this node see all earlier writes, and returns the slot reached';
 COMMENT ON FUNCTION @extschema@.paxos_wait(bigint) IS
 	'waits until local reads on this node see the given revision, and returns the slot reached';
+COMMENT ON COLUMN paxoskv.stat_physical.state IS
+	'primary, streaming, catching_up, waiting, cloning, foreign_data, lost_wal or down';
+COMMENT ON COLUMN paxoskv.stat_physical.retained_bytes IS 'WAL that it may still need, which each node retains within its limit';
 
 CREATE OR REPLACE FUNCTION @extschema@.paxos_keep_history(
 	prefix text, retention interval, partition text DEFAULT 'default', max_bytes bigint DEFAULT NULL,

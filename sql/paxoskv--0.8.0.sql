@@ -1690,10 +1690,10 @@ COMMENT ON FUNCTION paxoskv.read_stat_physical() IS 'the rows of paxoskv.stat_ph
 COMMENT ON VIEW paxoskv.stat_physical IS 'in physical mode, what each member does, as last reported to this node';
 COMMENT ON COLUMN paxoskv.stat_physical.node_id IS 'node ID of the member';
 COMMENT ON COLUMN paxoskv.stat_physical.state IS
-	'primary, streaming, catching_up, waiting, cloning, rewinding, foreign_data, lost_wal or down';
+	'primary, streaming, catching_up, waiting, cloning, foreign_data, lost_wal or down';
 COMMENT ON COLUMN paxoskv.stat_physical.is_successor IS 'whether it could take over from the primary';
 COMMENT ON COLUMN paxoskv.stat_physical.lag_bytes IS 'WAL that it has not replayed; 0 while it is less than half a second behind';
-COMMENT ON COLUMN paxoskv.stat_physical.retained_bytes IS 'WAL since its last checkpoint, which each node retains within its limit';
+COMMENT ON COLUMN paxoskv.stat_physical.retained_bytes IS 'WAL that it may still need, which each node retains within its limit';
 COMMENT ON COLUMN paxoskv.stat_physical.retention_limit_bytes IS 'how much WAL it would retain for the other members';
 COMMENT ON COLUMN paxoskv.stat_physical.cloned_bytes IS 'progress of its clone; known only on the primary';
 COMMENT ON COLUMN paxoskv.stat_physical.clone_total_bytes IS 'estimated size of that clone';
