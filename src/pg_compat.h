@@ -506,4 +506,27 @@ static inline void compat_reindex_table(Oid table)
 #define compat_lock_if_room(tag, mode) LockAcquireExtended(tag, mode, true, false, false, NULL)
 #endif
 
+/* From version 16, an archive module returns its callbacks instead of filling them in, and their first argument is a state. */
+#if PG_VERSION_NUM >= 160000
+#include "archive/shell_archive.h"
+#define COMPAT_ARCHIVE_STATE(state) state,
+#define compat_init_archive_module(init, callbacks) (*(callbacks) = *(init) ())
+#define COMPAT_ARCHIVE_MODULE(fill)                                                                          \
+	const ArchiveModuleCallbacks *_PG_archive_module_init(void)                                              \
+	{                                                                                                        \
+		static ArchiveModuleCallbacks callbacks;                                                             \
+		fill(&callbacks);                                                                                    \
+		return &callbacks;                                                                                   \
+	}
+#else
+#define COMPAT_ARCHIVE_STATE(state)
+#define compat_init_archive_module(init, callbacks) (init)(callbacks)
+#define COMPAT_ARCHIVE_MODULE(fill)                                                                          \
+	extern PGDLLEXPORT void _PG_archive_module_init(ArchiveModuleCallbacks *callbacks);                      \
+	void _PG_archive_module_init(ArchiveModuleCallbacks *callbacks)                                          \
+	{                                                                                                        \
+		fill(callbacks);                                                                                     \
+	}
+#endif
+
 #endif /* PAXOSKV_PG_COMPAT_H */

@@ -22,6 +22,7 @@
  *	 archiving.c		keeps the WAL archive complete across changes of the primary
  *	 decoding.c			lets consumers of logical decoding continue after a failover
  *	 outsiders.c		keeps WAL that a failover can lose from all but the voters
+ *	 archive_gate.c		does the same for the archive
  *	 commit.c			commits that only a quorum can end, and tickets in the WAL
  *	 statements.c		which statements may run on this node
  *	 readers.c			the sessions that stay on a standby for bounded or fresh reads

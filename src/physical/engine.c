@@ -6,6 +6,7 @@
 #include "replication/walsender.h"
 
 #include "base/role_names.h"
+#include "physical/archive_gate.h"
 #include "physical/archiving.h"
 #include "physical/board.h"
 #include "physical/commit.h"
@@ -68,6 +69,7 @@ static void start_server(void)
 	receiver_install();
 	replay_install();
 	archiving_install();
+	archive_gate_install();
 	physical_wrap_redo();
 	tablespaces_wrap_redo();
 	data_files_wrap_redo();

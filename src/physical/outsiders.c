@@ -14,6 +14,7 @@
 #include "replication/walreceiver.h"
 #include "replication/walsender_private.h"
 #include "storage/ipc.h"
+#include "storage/pmsignal.h"
 #include "tcop/pquery.h"
 #include "utils/fmgrprotos.h"
 #include "utils/pg_lsn.h"
@@ -37,6 +38,7 @@
 #define WAL_HEADER_BYTES 25
 /* A wait polls once a millisecond at first, and slows down to this. */
 #define POLL_MAX_MS 50
+#define ARCHIVER_POLL_MS 5
 #define STALL_MS 1000
 
 /* ---------------------------------------------------------------- the safe position */
@@ -89,8 +91,9 @@ static uint64 find_safe_lsn(struct wal_position end)
 	if (!physical_is_current(control))
 		lsn = 0;
 	else if (((control->voters.places | control->next_voters.places) & own) == 0 &&
+			 term_node_is_unwanted((uint32) paxoskv_node_id) &&
 			 pg_atomic_read_u32(&physical_board->may_read) != 0)
-		lsn = end.lsn; /* a standby without a vote has got its WAL through this gate */
+		lsn = end.lsn; /* a replica has got its WAL through this gate */
 	else if (control->is_established && control->term == end.timeline)
 		lsn = RecoveryInProgress() ? find_majority_lsn(control, end) : Min(end.lsn, senders_majority_lsn());
 	pfree(control);
@@ -238,6 +241,24 @@ static bool pass_gate(char type, const char *body, size_t length)
 void outsiders_hold_back(void)
 {
 	replies_set_gate(pass_gate);
+}
+
+/* ---------------------------------------------------------------- the archiver */
+
+/*
+ * This covers later segments too, because pgBackRest's asynchronous mode archives all that are ready.  At a shutdown the archive gets the
+ * rest in any case, since that has acknowledged commits too (U26).  The latch is left alone, or the archiver could miss its order to exit.
+ */
+void outsiders_hold_back_archiver(void)
+{
+	struct wal_position end = own_end();
+
+	while (!is_safe(end) && pg_atomic_read_u32(&physical_board->is_stopping) == 0)
+	{
+		if (!PostmasterIsAlive())
+			proc_exit(1);
+		pg_usleep(ARCHIVER_POLL_MS * 1000L);
+	}
 }
 
 /* ---------------------------------------------------------------- SQL functions */

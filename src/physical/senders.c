@@ -350,7 +350,7 @@ void senders_admit(Port *port, uint32 node_id, const char *request)
 	become_superuser(port);
 }
 
-/* This can change during a clone. */
+/* This can change during a clone.  A node that is to become a voter counts, because the majority may depend on it. */
 bool senders_serves_voter(void)
 {
 	const volatile uint32 *voter_ids = physical_board->senders.voter_ids;
@@ -358,7 +358,7 @@ bool senders_serves_voter(void)
 	for (int i = 0; i < PAXOS_MAX_MEMBERS && peer_id != 0; i++)
 		if (voter_ids[i] == peer_id)
 			return true;
-	return false;
+	return peer_id != 0 && term_node_is_wanted_as_voter(peer_id);
 }
 
 /* ---------------------------------------------------------------- the relay role */

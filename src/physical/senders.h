@@ -35,7 +35,7 @@ extern char senders_read_reply(Link *link, Reply *reply);
 
 /* See Replicator.admit_peer. */
 extern void senders_admit(Port *port, uint32 node_id, const char *request);
-/* Whether this process has admitted a WAL voter, which may have WAL before a majority does (U30). */
+/* Whether this process has admitted a present or future WAL voter, which may have WAL before a majority does (U30). */
 extern bool senders_serves_voter(void);
 /* Creates or restores the relay role in the background, at the start of a term and when its login has failed. */
 extern void senders_repair_role(void);

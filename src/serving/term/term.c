@@ -410,6 +410,19 @@ bool term_node_is_unwanted(uint32 node_id)
 	return is_unwanted;
 }
 
+bool term_node_is_wanted_as_voter(uint32 node_id)
+{
+	const struct declared_set *declared = &paxos_shared->members.declared;
+	const struct declared_node *node;
+	bool is_wanted;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	node = declared_find(declared, node_id);
+	is_wanted = node != NULL && node->wanted && !declared_options(declared, node_id)->replica;
+	LWLockRelease(paxos_shared->status_lock);
+	return is_wanted;
+}
+
 /* ---------------------------------------------------------------- keys */
 
 char *term_read_key(const char *key)

@@ -56,6 +56,8 @@ extern void term_claim_first(void);
 extern bool term_node_is_live(uint32 node_id);
 /* Whether the node has been declared to leave the cluster, or to be a replica.  It may keep its vote for a long time yet. */
 extern bool term_node_is_unwanted(uint32 node_id);
+/* Whether the node has been declared to be a voter.  Neither holds for a node of which this one knows no declaration. */
+extern bool term_node_is_wanted_as_voter(uint32 node_id);
 /* Sleeps on the latch, and processes interrupts; for a process that has called primary_follow_term(). */
 extern void term_sleep(long timeout_ms);
 /* Sleeps briefly on the board's changed_cv.  The caller cancels the sleep after its loop. */
