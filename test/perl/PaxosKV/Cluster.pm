@@ -586,6 +586,13 @@ sub pids
 	return @pids;
 }
 
+# Those whose title matches the pattern.  Any process may exit meanwhile.
+sub pids_like
+{
+	my ($self, $id, $pattern) = @_;
+	return grep { (eval { PostgreSQL::Test::Utils::slurp_file("/proc/$_/cmdline") } // '') =~ $pattern } $self->pids($id);
+}
+
 # Whether any process of a node is left.  The postmaster is checked first, because pids() scans all processes.
 sub is_up
 {

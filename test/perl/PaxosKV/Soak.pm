@@ -95,7 +95,7 @@ sub measure_workers
 	my ($self, $id) = @_;
 	my $cluster = $self->{cluster};
 	my $workers = 'paxoskv (consensus|apply|replay|term|lease|steward|WAL)|startup';
-	my @pids = grep { eval { slurp_file("/proc/$_/cmdline") =~ /: ($workers)/ } } $cluster->pids($id);
+	my @pids = $cluster->pids_like($id, qr/: (?:$workers)/);
 	my @listed = split /\n/, $cluster->query($id, "SELECT pid FROM pg_stat_activity WHERE backend_type ~ '^($workers)'");
 	return (
 		"private kB of node ${id}'s workers" => private_kb(@pids),

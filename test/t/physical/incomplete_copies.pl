@@ -28,8 +28,7 @@ sub checkpoint
 sub compare_now
 {
 	my ($id) = @_;
-	my ($pid) = grep { (eval { slurp_file("/proc/$_/cmdline") } // '') =~ /copy checker/ } $cluster->pids($id);
-	return kill 'TERM', $pid;
+	return kill 'TERM', $cluster->pids_like($id, qr/copy checker/);
 }
 
 sub expect_finding { return $cluster->expect($_[0], 'difference', like => qr/lacks data that another node has/); }

@@ -30,6 +30,8 @@ sub lose_commit
 	$prepare->($witness);
 	$cluster->settle;
 	$cluster->kill($behind);
+	# If a page with the commit reached the disk, the witness would never become consistent, and could not be asked anything.
+	$cluster->freeze_asleep($witness, $cluster->pids_like($witness, qr/checkpointer|background writer/));
 	my @place = split /\|/, $cluster->query($primary, 'SELECT * FROM pg_walfile_name_offset(pg_current_wal_insert_lsn())');
 	insert($primary);
 	$cluster->kill($_) for $primary, $witness;

@@ -9,8 +9,6 @@ use Test::More;
 
 my $cluster = PaxosKV::Physical->new(nodes => 4, conf => "paxoskv.election_timeout = '3s'\npaxoskv.primary_timeout = '20s'\nmax_prepared_transactions = 2\n");
 
-sub process { my ($id, $type) = @_; return grep { (eval { PostgreSQL::Test::Utils::slurp_file("/proc/$_/cmdline") } // '') =~ /$type/ } $cluster->pids($id); }
-
 comes_to_be_healthy($cluster, 1, 'the cluster is healthy');
 my ($major, $minor) = $cluster->query(1, 'SHOW server_version_num') =~ /^(\d\d)0*(\d+)$/;
 my $fixed = { 15 => 20, 16 => 16, 17 => 12, 18 => 7 }->{$major} // 0;
@@ -19,7 +17,7 @@ like($cluster->query(1, 'SELECT verdict, "check", problem FROM paxos_health()'),
 	'... and advice on its minor release does not change that');
 
 # The primary replaces all its senders, and only the startup process can launch the next receiver.
-$cluster->freeze(2, process(2, 'startup'));
+$cluster->freeze(2, $cluster->pids_like(2, qr/startup/));
 $cluster->query(1, 'SELECT paxos_alter_node(4, voter => false)');
 $cluster->comes_to_show(1, 'SELECT count(*) FROM pg_stat_replication', 2, 'a standby is slow to reconnect after a change of the voters');
 $cluster->query(1, 'SELECT pg_sleep(0.5)');
@@ -29,7 +27,7 @@ $cluster->resume(2);
 comes_to_be_healthy($cluster, 1);
 
 # The WAL keeper invites the test logins, and can be late.
-$cluster->freeze(4, process(4, 'WAL keeper'));
+$cluster->freeze(4, $cluster->pids_like(4, qr/WAL keeper/));
 $cluster->query(1, 'SELECT paxos_alter_node(4, voter => true)');
 $cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.nodes WHERE voter', 4, 'a replica becomes a voter');
 like(health_of($cluster, 1), qr/has not logged in at node 4/, '... and health awaits the logins that the others have yet to begin');

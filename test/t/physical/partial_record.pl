@@ -4,11 +4,10 @@ use strict;
 use warnings;
 
 use PaxosKV::Physical;
-use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
 my $cluster = PaxosKV::Physical->new(database => 'shop', conf => "paxoskv.primary_timeout = '3s'\n");
-my ($steward) = grep { slurp_file("/proc/$_/cmdline") =~ /paxoskv steward/ } $cluster->pids(1);
+my ($steward) = $cluster->pids_like(1, qr/paxoskv steward/);
 
 # Node 1 stops renewing its term, and writes nothing after the fork but a record that reaches into the next segment.
 $cluster->suspend_worker(1, 'apply worker');

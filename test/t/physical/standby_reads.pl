@@ -187,7 +187,7 @@ subtest 'the bound' => sub {
 subtest 'a primary that the log does not confirm' => sub {
 	my $wire = session($standby, 'fresh', 'paxoskv.commit_timeout' => '1s');
 	my $bounded = session($primary, 'bounded', 'paxoskv.commit_timeout' => '1s');
-	my @workers = grep { (eval { slurp_file("/proc/$_/cmdline") } // '') =~ /consensus worker/ } map { $cluster->pids($_) } $primary, $other;
+	my @workers = map { $cluster->pids_like($_, qr/consensus worker/) } $primary, $other;
 	is(ask($wire, 'SELECT 1') . @workers, '12', 'a session is open');
 	$cluster->freeze($primary, @workers);
 	is(ask($wire, 'TABLE t'), '57P03', '... and gets no fresh read');

@@ -25,12 +25,13 @@ $cluster->query(1, 'SELECT pg_current_xact_id()') for 1 .. 70;
 $cluster->change('CHECKPOINT');
 $cluster->freeze_asleep(1, split ' ', $cluster->query(1, "SELECT pid FROM pg_stat_replication WHERE sync_state = 'quorum'"));
 $job->send('COMMIT');
-$cluster->comes_to_show(4, 'SELECT count(*) FROM orders', 500, 'a replica sees a long transaction commit, which no voter has');
+$cluster->wait_for_commits(1, 1);
+is($cluster->query(4, 'SELECT FROM pg_sleep(0.5); SELECT count(*) FROM orders') =~ s/\s//gr, 1000, 'a replica does not see a long transaction commit, which no voter has');
 $cluster->kill(1);
-$cluster->is_everywhere('SELECT count(*) FROM orders', 1000, '... and not after the failover');
-is($cluster->rejoins(4), 'clone', '... because it has cloned');
+$cluster->is_everywhere('SELECT count(*) FROM orders', 1000, '... nor does any node after the failover');
+is($cluster->rejoins(4), '', '... so the replica needs no clone');
 $cluster->start(1);
-$cluster->settle;
+$cluster->is_everywhere('SELECT count(*) FROM orders', 1000, 'the former primary loses that commit too');
 
 # ---------------------------------------------------------------- files without WAL
 
