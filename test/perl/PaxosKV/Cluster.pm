@@ -729,7 +729,7 @@ sub stop
 {
 	my ($self, $id, $mode) = @_;
 	$self->expect_refusals;
-	%$_ = () for grep { defined } $self->{pollers}, $self->{term_pollers}{$$};    # a smart shutdown would wait for them
+	%{ $self->{pollers} } = () if $self->{pollers};    # a smart shutdown would wait for them
 	$self->node($id)->stop($mode // 'fast');
 	return;
 }
@@ -863,7 +863,7 @@ sub wait_until_suspended
 		sub { slurp_file($self->node($id)->logfile, $suspension->{offset}) =~ $line && $1 });
 }
 
-# Suspends a background worker, such as 'replay worker', between two rounds of its work, where it holds no lock.
+# Suspends a background worker, such as 'apply worker', between two rounds of its work, where it holds no lock.
 sub suspend_worker
 {
 	my ($self, $id, $type) = @_;

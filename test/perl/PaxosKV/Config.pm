@@ -24,14 +24,6 @@ dynamic_shared_memory_type = mmap
 shared_buffers = '32MB'
 paxoskv.segment_size = '2MB'
 SETTINGS
-	primary => <<'SETTINGS',
-# Many tests share each core, and a primary that waits for the CPU must not lose its term.
-paxoskv.primary_timeout = '20s'
-SETTINGS
-	relay => <<'SETTINGS',
-# Node 1 must remain the primary, however busy the machine is.
-paxoskv.primary_timeout = '120s'
-SETTINGS
 	moving => <<'SETTINGS',
 # A test has to wait this long after each crash.
 paxoskv.primary_timeout = '8s'

@@ -14,12 +14,10 @@ our @EXPORT_OK = qw(await_blocker enter_drain);
 sub await_blocker
 {
 	my ($cluster, $primary, $pid) = @_;
-	return $cluster->wait_for_log($primary, qr/waiting for the transaction of process $pid /) if $cluster->isa('PaxosKV::Physical');
-	my $report = "SELECT value FROM paxoskv.kv WHERE key = 'primary/report/$primary'";
-	return $cluster->wait_for("a transfer that waits for process $pid", sub { $cluster->query($primary, $report) =~ / $pid$/ });
+	return $cluster->wait_for_log($primary, qr/waiting for the transaction of process $pid /);
 }
 
-# Calls the first function to request a transfer, and the second just before its drain begins.  Needs a replicated table t.
+# Calls the first function to request a transfer, and the second just before its drain begins.  Needs a table t.
 sub enter_drain
 {
 	my ($cluster, $primary, $request, $before_drain) = @_;

@@ -51,8 +51,6 @@ sub run_pg_upgrade
 	$commands =~ s/^(.*initdb .*)/$1 --no-sync $checksums/m;
 	$commands =~ s/^(.*pg_upgrade .*)/$1 --no-sync $options/m;
 	$commands =~ s/--timeout=\K\d+/$cluster->patience/e;
-	# The smart shutdown would wait for these sessions.
-	delete $cluster->{term_pollers};
 	my ($out, $err) = run_command([ 'sh', '-c', $commands ]);
 	ok(-e "$directory/delete_old_cluster.sh", "node $id: from $from->{major} to $to->{major} $options") or die "$commands\n$out\n$err";
 	$old->_update_pid(0);

@@ -1,6 +1,6 @@
 package PaxosKV::Moving;
 
-# A PaxosKV::Relay for tests that take many sessions through one change of primary.
+# The methods of PaxosKV::Physical for tests that take many sessions through one change of primary.
 #
 #   my @sessions = $cluster->sessions([ 1, 2, 3 ],
 #       'a setting' => { before => ["SET work_mem = '9MB'"], after => [ 'SHOW work_mem' => '9MB' ] });
@@ -41,21 +41,6 @@ sub tls_settings
 	my $files = PaxosKV::Certificates->new;
 	$files->ca('server');
 	return "ssl = on\nssl_cert_file = '${\$files->file('server.crt')}'\nssl_key_file = '${\$files->file('server.key')}'\n";
-}
-
-# The options are those of PaxosKV::Cluster, and tls => 1 encrypts the connections of relays and of pgbench.
-sub new
-{
-	my ($class, %options) = @_;
-	my $settings = PaxosKV::Config::deviations('moving') . ($options{conf} // '') . ($options{tls} ? tls_settings() : '');
-	my $self = $class->SUPER::new(%options, conf => $settings);
-	$self->change(q{
-		GRANT paxoskv_writer, paxoskv_locker TO app;
-		CREATE TABLE t (n int);
-		GRANT ALL ON t TO PUBLIC;
-		CREATE FUNCTION stall(node int) RETURNS bool LANGUAGE sql
-			AS 'SELECT pg_sleep(1000 * (current_setting(''paxoskv.node_id'')::int = node)::int) IS NOT NULL'});
-	return $self;
 }
 
 # ---------------------------------------------------------------- sessions
@@ -205,23 +190,6 @@ sub stall
 {
 	my ($self, $primary, @sessions) = @_;
 	return $self->wait_for_sessions($primary, "wait_event = 'PgSleep'", scalar send_all('stalled', @sessions));
-}
-
-# Suspends the primary.  Its apply worker goes first, so that it submits commits, but never learns that they were chosen.
-sub suspend
-{
-	my ($self, $primary, @sessions) = @_;
-	$self->stall($primary, @sessions);
-	CORE::kill 'STOP', $self->worker_pid($primary, 'apply');
-	# Behind an unapplied write of a key, no transaction commits early.
-	$self->put((grep { $_ != $primary } $self->up_ids)[0], 'barrier', 'x');
-	my @numbers = map { $_->{number} } send_all('chosen', @sessions);
-	my $count = "SELECT count(DISTINCT n) FROM t WHERE n = ANY ('{${\join ',', @numbers}}')";
-	my $are_chosen = eval { $self->wait_for('the commits', sub { $self->query($sessions[0]{id}, $count) == @numbers }) };
-	my $error = $@;
-	$self->pause($primary);
-	die $error if !$are_chosen;
-	return;
 }
 
 # None of the primary's processes can notice that another one has died.

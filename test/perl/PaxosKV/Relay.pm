@@ -1,9 +1,8 @@
 package PaxosKV::Relay;
 
-# A PaxosKV::Cluster in primary mode whose nodes relay the sessions of role "app" and of the members of "apps".  Node 1 is the
-# primary, and stays so however busy the machine is.
+# The methods of PaxosKV::Physical for logins and their configuration.
 #
-#   my $cluster = PaxosKV::Relay->new(nodes => 2);
+#   my $cluster = PaxosKV::Serving->relay(nodes => 2);
 #   is($cluster->login(2, 'user=app password=apple'), 'app on 1');
 
 use strict;
@@ -13,34 +12,9 @@ use parent 'PaxosKV::Cluster';
 
 use File::Temp;
 use IPC::Run;
-use PaxosKV::Config;
 use PaxosKV::Wire;
 
 use constant ROLE => 'paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes';
-
-sub new
-{
-	my ($class, %options) = @_;
-	my $settings = PaxosKV::Config::deviations('relay') . "paxoskv.relay_roles = 'app, +apps'\n";
-	my $self = $class->SUPER::new(%options, conf => $settings . ($options{conf} // ''));
-	$self->query(1, "SELECT paxos_replicate('public')");
-	$self->change("CREATE ROLE app LOGIN PASSWORD 'apple'; CREATE ROLE apps; GRANT ALL ON SCHEMA public TO app");
-	$self->wait_for("the relay role on node $_", sub { $self->query($_, "SELECT to_regrole('${\ROLE}')") }) for $self->ids;
-	return $self;
-}
-
-# Runs statements on node 1, and waits until the other nodes have replayed them.
-sub change
-{
-	my ($self, $script) = @_;
-	my $mark = 'replayed_' . ++$self->{changes};
-	$self->query(1, "$script; CREATE TABLE public.$mark ()");
-	for my $id ($self->up_ids)
-	{
-		$self->wait_for("replay on node $id", sub { $self->query($id, "SELECT to_regclass('public.$mark')") });
-	}
-	return;
-}
 
 # Reloads the configuration, and waits until new sessions have it.
 sub reload

@@ -10,7 +10,7 @@ package PaxosKV::Setup;
 use strict;
 use warnings;
 
-use parent 'PaxosKV::Primary';
+use parent 'PaxosKV::Cluster';
 
 use PaxosKV::Ctl;
 use PaxosKV::Node;
@@ -19,7 +19,7 @@ use PostgreSQL::Test::Utils ();
 sub new
 {
 	my ($class, %options) = @_;
-	my $self = $class->SUPER::new(nodes => 0, secret => 0, start => 0, replicate => 0);
+	my $self = $class->SUPER::new(nodes => 0, secret => 0, start => 0);
 	$self->{join_file} = PostgreSQL::Test::Utils::tempdir() . '/cluster.join';
 	@$self{qw(is_physical install_path)} = @options{qw(physical install_path)};
 	return $self;

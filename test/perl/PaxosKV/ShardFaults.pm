@@ -54,8 +54,8 @@ sub set_step
 	my ($cluster, $step, @ids) = @_;
 	for my $id (@ids ? @ids : $cluster->up_ids)
 	{
-		$cluster->query($id, "ALTER SYSTEM SET paxoskv.shard_suspend_at = '$step'; SELECT pg_reload_conf()");
-		$cluster->wait_for("node $id to reload", sub { $cluster->query($id, 'SHOW paxoskv.shard_suspend_at') eq $step });
+		$cluster->query($id, "ALTER SYSTEM SET paxoskv.suspend_at = '$step'; SELECT pg_reload_conf()");
+		$cluster->wait_for("node $id to reload", sub { $cluster->query($id, 'SHOW paxoskv.suspend_at') eq $step });
 	}
 	return;
 }

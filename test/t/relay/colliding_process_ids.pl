@@ -5,7 +5,7 @@ use warnings;
 
 use IPC::Open2;
 use PaxosKV::Moving qw(ask);
-use PaxosKV::Serving qw(PHYSICAL);
+use PaxosKV::Serving;
 use Test::More;
 
 my @unshare = qw(unshare --map-current-user --keep-caps --pid --fork);
@@ -118,8 +118,8 @@ $name = ask($pair[0], 'SHOW application_name');
 like(terminate(ask($cluster->wire(2), "SELECT pid FROM pg_stat_activity WHERE application_name = '$name'"), @pair),
 	qr/alive$/, 'an ID that another connection of a pool has listed hits no stranger');
 
-@pair = (PHYSICAL ? session(3, 10000, 10200) : session(1, 10000, 10000), session(2, 10000, 10100));
-my $moved = PHYSICAL ? session(3, 11100, 11000) : session(1, 11000, 11000);
+@pair = (session(3, 10000, 10200), session(2, 10000, 10100));
+my $moved = session(3, 11100, 11000);
 ask($moved, 'SELECT pg_backend_pid()');
 $cluster->PaxosKV::Moving::transfer($primary = 2);
 is(outcomes('SELECT pg_cancel_backend(10000)'), '21000', 'a cancel waits for the idle sessions to arrive');

@@ -5,7 +5,7 @@ use warnings;
 
 use PaxosKV::Drain qw(await_blocker enter_drain);
 use PaxosKV::Moving qw(ask outcome);
-use PaxosKV::Serving qw(PHYSICAL);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(query);
 use Test::More;
 
@@ -17,7 +17,7 @@ my $inserted = join ', ', ('INSERT 0 1') x 3;
 
 subtest 'a long query' => sub {
 	my @others = map { $cluster->wire($_) } 1 .. 3;
-	my $report = $cluster->wire(PHYSICAL ? 3 : 1);
+	my $report = $cluster->wire(3);
 	my $pid = ask($report, 'SELECT pg_backend_pid()');
 	$report->send(query('SELECT stall(1)'));
 	$cluster->wait_for_sessions(1, "wait_event = 'PgSleep'", 1);
@@ -25,7 +25,7 @@ subtest 'a long query' => sub {
 	$caller->send(query('SELECT paxos_transfer_primary(2) > 0'));
 	await_blocker($cluster, 1, $pid);
 	is(inserts(@others), $inserted, 'holds up no other session');
-	my $error = $cluster->try(PHYSICAL ? 1 : 3, "SET paxoskv.commit_timeout = '2s'; SELECT paxos_transfer_primary(2)")->{err};
+	my $error = $cluster->try(1, "SET paxoskv.commit_timeout = '2s'; SELECT paxos_transfer_primary(2)")->{err};
 	like($error, qr/Process $pid on node 1 did not finish.*unchanged/, '... makes an impatient caller give up');
 	outcome($caller);
 	$caller->send(query('SELECT paxos_transfer_primary(2) > 0'));

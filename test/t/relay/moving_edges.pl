@@ -1,10 +1,10 @@
-# Sessions that move in rare circumstances: early logins, repeated crashes, and what has gone wrong in proxies and poolers (M38 to M43).
+# Sessions that move in rare circumstances: changed defaults, repeated crashes, and what has gone wrong in proxies and poolers (M38 to M43).
 
 use strict;
 use warnings;
 
-use PaxosKV::Moving qw(ask check outcome send_all);
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Moving qw(ask check send_all);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(message query parse prepared statement sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -15,8 +15,8 @@ my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);
 
 $cluster->change(
-	join('', map { "CREATE ROLE $_ LOGIN IN ROLE apps;" } qw(renamed demoted tenant barred)) . q{
-	ALTER ROLE renamed SUPERUSER; ALTER ROLE demoted SUPERUSER; ALTER ROLE tenant SET app.tenant = 'old'; ALTER ROLE tenant SET work_mem = '9MB';
+	q{
+	CREATE ROLE tenant LOGIN IN ROLE apps; ALTER ROLE tenant SET app.tenant = 'old'; ALTER ROLE tenant SET work_mem = '9MB';
 	CREATE ROLE reader ROLE app;
 	CREATE SCHEMA aside AUTHORIZATION app; CREATE TABLE aside.hidden AS SELECT 7 AS v; GRANT ALL ON aside.hidden TO app;
 	CREATE FUNCTION enter(tenant text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN set_config(''app.tenant'', tenant, false); END';
@@ -116,59 +116,14 @@ my @reported = (
 	check('at an idle point', @sessions);
 }
 
-# ---------------------------------------------------------------- early logins, which physical mode lacks
-
-if (LOGICAL)
-{
-	my @sessions = $cluster->sessions([ 1, 3 ], 'an early login' => { login => { application_name => 'early' }, @lives });
-	# On a busy machine all early logins can time out, and only another transfer repeats them.
-	$cluster->wait_for('an early login', sub {
-		my ($blocker, $caller) = $cluster->begin_drain(1, 2);
-		my $n_logins = $cluster->query(2, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'");
-		$caller->cancel;
-		outcome($caller);
-		return $n_logins;
-	});
-	ok($cluster->wait_for_sessions(2, "usename = 'app'", 0), 'a withdrawn transfer leaves no backend on the successor');
-	check('after a withdrawn transfer', @sessions);
-}
-
-if (LOGICAL)
-{
-	my @sessions = $cluster->sessions([ 1, 3 ], 'NOLOGIN' => { login => { user => 'barred' }, after => [ 'SELECT 1' => qr/^ended .*not permitted/ ] });
-	my $caller = PaxosKV::Wire->new($cluster->node(1));
-	my @defaults = (login => { user => 'tenant' }, after => [ 'SHOW app.tenant; SHOW work_mem' => 'new, 4MB' ]);
-	my $replay = $cluster->worker_pid(2, 'replay');
-	kill 'STOP', $replay;
-	eval {
-		$cluster->query(1, "ALTER ROLE tenant SET app.tenant = 'new'; ALTER ROLE tenant RESET work_mem");
-		push @sessions, $cluster->sessions([ 1, 2 ], "the role's defaults" => {@defaults});
-		$cluster->query(1, q{
-			ALTER ROLE renamed RENAME TO former; CREATE ROLE renamed LOGIN IN ROLE apps; ALTER ROLE demoted NOSUPERUSER; ALTER ROLE barred NOLOGIN});
-		push @sessions, $cluster->sessions(
-			[1],
-			"a superuser's former name" => { login => { user => 'renamed' }, after => [ 'SELECT current_user; SHOW is_superuser' => 'renamed, off' ] },
-			'a former superuser' => { login => { user => 'demoted' }, after => [ 'SET SESSION AUTHORIZATION former' => '42501' ] });
-		$caller->send(query('SELECT paxos_transfer_primary(2) > 0'));
-		# On a busy machine, an early login can time out, and the checks then pass without it.
-		my $until = time + 5;
-		my $logins = "SELECT count(*) FROM pg_stat_activity WHERE usename IN ('renamed', 'demoted', 'tenant')";
-		$cluster->wait_for('the early logins', sub { $cluster->query(2, $logins) == 4 || time > $until });
-	} or fail($@);
-	kill 'CONT', $replay;
-	is(outcome($caller), 't', 'a transfer to a node that lags');
-	check('after a login there', @sessions);
-}
-
 # ---------------------------------------------------------------- defaults that change while a session is away from its node
 
 # Only the plan shows all digits of cpu_tuple_cost.
 my $show = q{SELECT (current_user, current_setting('app.tenant', true) IS NULL, string_agg(concat_ws(' ', name, setting, reset_val), ';'))
 	FROM pg_settings WHERE name !~ '^(application_name|tcp_)';
 	EXPLAIN SELECT FROM generate_series(1, 1000000) LIMIT 1};
-# In physical mode a session stays with the role that it has, and otherwise with its name.
-my $replace_reader = join ';', 'DROP ROLE IF EXISTS former_reader', PHYSICAL ? () : 'REVOKE reader FROM tenant',
-  'ALTER ROLE reader RENAME TO former_reader; CREATE ROLE reader ROLE app, tenant';
+# A session stays with the role that it has, not with its name.
+my $replace_reader = 'DROP ROLE IF EXISTS former_reader; ALTER ROLE reader RENAME TO former_reader; CREATE ROLE reader ROLE app, tenant';
 
 # The server's values of the first settings are built in, come from its configuration file, or are set during the login.
 $cluster->transfer(1);
@@ -187,11 +142,11 @@ for my $case (
 {
 	my $name = $case->{name};
 	$cluster->change(join ';', 'GRANT reader TO tenant; ALTER ROLE tenant RESET ALL', map { "ALTER ROLE tenant SET $_" } @{ $case->{defaults} // [] });
-	my @login = (PHYSICAL ? 3 : 1, user => 'tenant', options => $case->{options} // '');
+	my @login = (3, user => 'tenant', options => $case->{options} // '');
 	my ($pooled, $customized) = map { $cluster->wire(@login, application_name => $_) } $name, 'customized';
 	ask($customized, "SET work_mem = '7MB'");
 	my ($settings, $work_mem) = map { ask($pooled, $_) } $show, 'SHOW work_mem';
-	my $is_renamed = PHYSICAL && ($case->{change} // '') eq $replace_reader;
+	my $is_renamed = ($case->{change} // '') eq $replace_reader;
 	$settings =~ s/^\(reader,/(former_reader,/ if $is_renamed;
 	$cluster->transfer(2);
 	$cluster->configure(1, $case->{conf}) if $case->{conf};
@@ -231,11 +186,8 @@ for my $case (
 
 {
 	my @sessions = $cluster->sessions($all, @reported);
-	# Only a primary that becomes a relay can move a session in the middle of a message.
-	my @stuck = $cluster->sessions([ LOGICAL ? 2 : () ], 'half a Flush' => { held => "H\0", after => [ "\0\0\4" . query('SELECT 1') => 1 ] });
-	send_all('held', @stuck);
-	$cluster->transfer($_) for PHYSICAL ? 1 : 3, 2, 1;
-	check('after three switchovers in a row', @sessions, @stuck);
+	$cluster->transfer($_) for 1, 2, 1;
+	check('after switchovers in a row', @sessions);
 }
 
 {
@@ -250,7 +202,7 @@ for my $case (
 	my @sessions = $cluster->sessions([ 1, 2 ], 'a temporary table' => { login => { 'paxoskv.commit_timeout' => '10s' }, before => [ 'CREATE TEMP TABLE scratch (n int)', 'SELECT pg_sleep(1.1)' ] });
 	$cluster->stop(1);
 	$cluster->start(1);
-	$cluster->settle if PHYSICAL;
+	$cluster->settle;
 	is($cluster->query(1, "SELECT count(*) FROM pg_class WHERE relname = 'scratch'"), 0, 'a shutdown drops temporary tables');
 	$cluster->transfer(1);
 }
@@ -277,7 +229,7 @@ for my $case (
 	check('after a crash', @sessions);
 	my $primary = ask($sessions[0], 'SHOW paxoskv.node_id');
 	$cluster->start(1);
-	$cluster->settle if PHYSICAL;
+	$cluster->settle;
 	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 2);
 	$cluster->pause($primary);
 	$cluster->kill($primary);

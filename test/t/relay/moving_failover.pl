@@ -4,7 +4,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Moving qw(ask check send_all);
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(message query parse prepared statement execute sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -23,7 +23,6 @@ $outside->init;
 $outside->start;
 $outside->safe_psql('postgres', 'CREATE TABLE outside (n int)');
 my ($host, $port, $superuser) = ($outside->host, $outside->port, scalar getpwuid $<);
-$cluster->query($_, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; CREATE TABLE own.t (n int)') for LOGICAL ? $cluster->ids : ();
 $cluster->change(qq{
 	CREATE ROLE boss LOGIN SUPERUSER IN ROLE apps; ALTER ROLE boss SET paxoskv.relay_server_access = on;
 	CREATE EXTENSION dblink; CREATE EXTENSION postgres_fdw;
@@ -104,8 +103,7 @@ my @running = (
 	'a request of 5 MB' => { stalled => "$insert RETURNING stall(1) -- " . 'x' x 5_000_000, answer => 't', @lives, rows => 1 },
 	'a request of 40 MB' => { stalled => "$insert RETURNING stall(1) -- " . 'x' x 40_000_000, answer => qr/^ended .*too large/, rows => 0 },
 	'half a reply' => { stalled => statement($insert) . message('H', '') . statement('SELECT stall(1)') . sync(), answer => qr/^ended .*already been sent/ },
-	map { ($_ => { @boss, stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } LOGICAL ? 'INSERT INTO own.t VALUES (1)' : (),
-	'SELECT pg_stat_reset()',
+	map { ($_ => { @boss, stalled => "BEGIN; $_; COMMIT; SELECT stall(1)", answer => $marked }) } 'SELECT pg_stat_reset()',
 	"$use_workers; SELECT reset_stats()",
 	"$use_workers; SELECT reset_stats() FROM pruned WHERE n = one()",
 	"SELECT pg_logical_emit_message(false, 'jobs', '')",
@@ -166,21 +164,6 @@ for my $mode (qw(fast immediate))
 	check("after a shutdown in $mode mode", @sessions);
 }
 
-# physical/moving_sessions.pl has a smart shutdown in that mode.
-if (LOGICAL)
-{
-	restore_first_node();
-	my @sessions = $cluster->sessions([ 1, 2, 3 ], @idle);
-	my $direct = shift @sessions;
-	kill 'TERM', ($cluster->node(1)->pid_file)[0];
-	$cluster->wait_for('the handover', sub { ask($direct, 'SHOW paxoskv.node_id') ne '1' });
-	is(ask($direct, "$insert; SHOW a.b"), 'c', 'during a smart shutdown, the former primary relays its own sessions');
-	check('during a smart shutdown', @sessions);
-	undef $direct;
-	ok($cluster->wait_for('the shutdown', sub { !$cluster->is_up(1) }), '... which ends with the last of its own');
-	$cluster->node(1)->stop('fast', fail_ok => 1);
-}
-
 # ---------------------------------------------------------------- a primary that hangs, and comes back
 
 {
@@ -197,7 +180,7 @@ if (LOGICAL)
 	send_all('held', @sessions);
 	check('while the primary hangs', @sessions);
 	$cluster->resume(1);
-	PHYSICAL ? $cluster->retire(1) : $cluster->wait_for_sessions(1, "query LIKE 'relayed to%'", 1);
+	$cluster->retire(1);
 	check('when it is back', @direct, @sessions);
 }
 

@@ -6,7 +6,7 @@ use warnings;
 use IO::Select;
 use PaxosKV::Drain qw(enter_drain);
 use PaxosKV::Moving qw(ask check);
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(message parse prepared query statement sync);
 use Test::More;
 
@@ -14,16 +14,8 @@ my $cluster = PaxosKV::Serving->moving(conf => "paxoskv.commit_timeout = '20s'\n
 
 sub oid_on { return $cluster->query($_[0], "SELECT '$_[1]'::regclass::oid"); }
 
-# Returns the OID that the node has just used up.
-sub take_oid { return $cluster->query($_[0], 'BEGIN; SET paxoskv.new_objects = local; SELECT lo_create(0); ROLLBACK'); }
-
-# With the logical engine, table b gets the OID on node 2 that table a has on node 1.
-take_oid(1) for LOGICAL ? 1 .. 30 : ();
-$cluster->change('CREATE TABLE a (n int); GRANT ALL ON a TO app');
+$cluster->change('CREATE TABLE a (n int); CREATE TABLE b (n int); GRANT ALL ON a, b TO app');
 my $oid = oid_on(1, 'a');
-1 while LOGICAL && take_oid(2) < $oid - 1;
-$cluster->change('CREATE TABLE b (n int); GRANT ALL ON b TO app');
-is(oid_on(2, 'b'), $oid, 'two tables have one OID') if LOGICAL;
 
 my @readers = map { $cluster->wire($_) } 1 .. 3;
 $_->ask(query('TABLE a')) for @readers;
@@ -39,7 +31,7 @@ my @sessions = $cluster->sessions(
 		after => [ message('B', pack 'Z* Z* n2 N/a n', '', 'p', 0, 1, '(5)', 0) . PaxosKV::Wire::execute() . sync() => 5 ]
 	},
 	'a composite parameter that was described' =>
-	  { before => [ parse('p', 'SELECT ($1::b).n') . message('D', "Sp\0") . sync() ], PHYSICAL ? (after => [ 'SELECT 1' => 1 ]) : (answer => qr/^ended 57P01: .*composite/) });
+	  { before => [ parse('p', 'SELECT ($1::b).n') . message('D', "Sp\0") . sync() ], after => [ 'SELECT 1' => 1 ] });
 
 $cluster->transfer(2);
 check('after a switchover', @sessions);
@@ -47,7 +39,7 @@ is(ask($_, prepared('p') . sync()), 7, 'a statement that was prepared without a 
 for my $reader ($cluster->survivors(@readers))
 {
 	is($reader->ask(query('TABLE a'))->{table}, oid_on(2, 'a'), 'a result names its table');
-	is($reader->ask(query('TABLE b'))->{table}, PHYSICAL ? oid_on(2, 'b') : 0, '... unless the client knows that OID as another');
+	is($reader->ask(query('TABLE b'))->{table}, oid_on(2, 'b'), '... also one that the client has not seen before');
 }
 $cluster->transfer(1);
 @readers = $cluster->survivors(@readers);
@@ -63,7 +55,7 @@ is($cluster->query(1, 'SELECT count(*) FROM paxoskv.pinned_sessions'), 0, 'a Clo
 	my @tuned = (user => 'tuned', application_name => 'counted');
 	my @counted = (login => { application_name => 'counted' });
 	my @moving = $cluster->sessions(
-		[ PHYSICAL ? 3 : 1, 2 ],
+		[ 3, 2 ],
 		'the defaults of the login' => { login => {@tuned}, after => [ 'SHOW work_mem; RESET ALL; SHOW a.b' => '5MB, old' ] },
 		'... yield to the client' =>
 		  { login => { @tuned, work_mem => '7MB' }, before => ["SET a.b = 'own'"], after => [ 'SHOW work_mem; SHOW a.b' => '7MB, own' ] },

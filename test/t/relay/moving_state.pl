@@ -8,7 +8,7 @@ use warnings;
 use IO::Select;
 use List::Util qw(uniq);
 use PaxosKV::Moving qw(ask check outcome send_all);
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(message query parse prepared statement sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -108,7 +108,7 @@ $cluster->change(
 		'a role whose name now belongs to a superuser' =>
 		  { login => { user => 'renamed' }, after => [ 'SELECT current_user' => qr/^former$|^ended .*dropped or renamed/ ] },
 		'LOAD' => { login => { user => 'boss' }, before => ["LOAD 'plpgsql'"], answer => qr/^ended 57P01: .*LOAD/ },
-		'a row type' => { before => [ parse('rows', 'SELECT t FROM t') . sync() ], PHYSICAL ? @lives : (answer => qr/^ended 57P01: .*composite/) },
+		'a row type' => { before => [ parse('rows', 'SELECT t FROM t') . sync() ], @lives },
 		'paxos_lock()' => { before => ["SELECT paxos_lock('<#>')"], answer => qr/^ended 57P01: .*lock of paxoskv/ },
 		'paxos_lock() with a TTL' => { before => ["SELECT paxos_lock('<#>', '1h')"], answer => qr/^ended 57P01: .*lock of paxoskv/ });
 	my @discarding = $cluster->sessions(
@@ -125,7 +125,7 @@ $cluster->change(
 	my $parameters = sub { join ' ', uniq map { $_->parameter('IntervalStyle') . '/' . $_->parameter('application_name') } $cluster->survivors(@discarding) };
 	$cluster->transfer(2);
 	check('there', @sessions, @ending);
-	my $replacement = PHYSICAL && $cluster->wire(3, user => 'limited');
+	my $replacement = $cluster->wire(3, user => 'limited');
 	is($cluster->wire(3, user => 'limited')->login->{state}, '53300', 'moved sessions count against CONNECTION LIMIT');
 	ask($_, 'SELECT 1') for $cluster->survivors(@discarding);
 	is($parameters->(), 'postgres/a', 'clients are told the parameters that have moved');
@@ -238,9 +238,9 @@ my @cancel = ('a canceled request' => { held => "$insert RETURNING stall(2)", an
 	ask($holder, "SELECT pg_advisory_lock(1), paxos_lock('taken')");
 	$cluster->wait_for_sessions(2, "state = 'active' AND wait_event_type IN ('Extension', 'Lock')", scalar send_all('held', @watchers, @waiters));
 
-	# The caller is relayed, then taken over, and then connected to the old primary.
+	# The caller is relayed, and then taken over.
 	my $former = 2;
-	for my $id (1, 3, LOGICAL ? 1 : ())
+	for my $id (1, 3)
 	{
 		is(ask($operator, "SELECT paxos_transfer_primary($id) > 0") . ask($operator, 'SHOW paxoskv.node_id'),
 			"t$id", "the caller of a transfer moves to node $id");
@@ -269,9 +269,9 @@ my @cancel = ('a canceled request' => { held => "$insert RETURNING stall(2)", an
 
 $cluster->survives_pgbench(
 	'in switchovers after a change of password',
-	[ PHYSICAL ? '3 -Mextended' : ('1 -Msimple', '1 -Mprepared', '2 -Mextended', '2 -Mprepared'), '3 -Msimple', '3 -Mprepared' ],
+	[ '3 -Mextended', '3 -Msimple', '3 -Mprepared' ],
 	sub { $cluster->query(2, "ALTER ROLE app PASSWORD 'pear'") },
-	map { my $id = $_; sub { $cluster->transfer($id) } } LOGICAL ? 3 : (), 1, 2, 1);
+	map { my $id = $_; sub { $cluster->transfer($id) } } 1, 2, 1);
 
 # ---------------------------------------------------------------- a relay's memory
 

@@ -4,7 +4,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Moving qw(ask check outcome);
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(message query);
 use Test::More;
 
@@ -18,10 +18,6 @@ $cluster->change(
 	GRANT ALL ON staging, routed TO app;
 	CREATE EXTENSION dblink;
 	CREATE FUNCTION inlined(pid int) RETURNS bool LANGUAGE sql AS 'SELECT pg_cancel_backend(pid)'});
-for my $id (LOGICAL ? @$all : ())
-{
-	$cluster->query($id, 'SET paxoskv.new_objects = local; CREATE SCHEMA own CREATE TABLE t (n int); GRANT ALL ON SCHEMA own TO PUBLIC; GRANT ALL ON own.t TO PUBLIC');
-}
 $cluster->configure(1, "timezone = 'Asia/Tokyo'\ndatestyle = 'iso, dmy'\napp.site = 'one'");
 $cluster->configure(2, "timezone = 'America/New_York'\nbytea_output = escape\nlog_temp_files = 2");
 $cluster->configure(3, "timezone = 'Europe/Rome'\napp.site = 'three'");
@@ -50,7 +46,7 @@ my @moving = $cluster->sessions(
 my @unlogged = (answer => qr/^ended .*unlogged or local table/);
 my @pinned = $cluster->sessions(
 	$all,
-	(map { ("INSERT INTO $_" => { before => ["INSERT INTO $_ VALUES (1)"], @unlogged }) } qw(staging routed), LOGICAL ? 'own.t' : ()),
+	(map { ("INSERT INTO $_" => { before => ["INSERT INTO $_ VALUES (1)"], @unlogged }) } qw(staging routed)),
 	COPY => { before => [ query('COPY staging FROM STDIN') . message('d', "1\n") . message('c', '') ], @unlogged },
 	'CREATE TABLE AS' => { before => ['CREATE UNLOGGED TABLE t<#> AS SELECT 1'], @unlogged },
 	'SET UNLOGGED' => { before => [ 'CREATE TABLE t<#> AS SELECT 1', 'ALTER TABLE t<#> SET UNLOGGED' ], @unlogged },
@@ -78,7 +74,7 @@ sub cancel_targets
 
 my $canceled = join ' ', ('t57014') x @targets;
 is(cancel_targets(1, 'SELECT pg_cancel_backend(%d)'), $canceled, 'pg_cancel_backend() takes the ID that a session was told');
-my @direct = map { $_->pid } grep { PHYSICAL && $_->{id} == 1 } @pinned;    # These end in any case.
+my @direct = map { $_->pid } grep { $_->{id} == 1 } @pinned;    # These end in any case.
 is($cluster->query(1, "SELECT count(*) FROM paxoskv.pinned_sessions WHERE usename = 'app' AND pid <> ALL ('{${\join ',', @direct}}')"),
 	@pinned - @direct, 'paxoskv.pinned_sessions lists the pins');
 $cluster->change("ALTER ROLE tenant SET app.tenant = 'new'; ALTER ROLE tenant SET work_mem = '9MB'; ALTER ROLE plain SET app.tenant = 1; REVOKE app FROM deputy");
@@ -115,7 +111,7 @@ is(cancel_targets(ask($caller, 'SHOW paxoskv.node_id'), 'SELECT pg_cancel_backen
 
 my $next = ask($caller, 'SHOW paxoskv.node_id') == 1 ? 3 : 1;
 $cluster->configure($_, 'default_transaction_read_only = on') for 1, 3;
-$caller = $cluster->wire($next) if PHYSICAL;
+$caller = $cluster->wire($next);
 my $operator = PaxosKV::Wire->new($cluster->node($next), default_transaction_read_only => 'off');
 $cluster->wait_for('a transfer', sub { ask($operator, "SELECT paxos_transfer_primary($next) > 0") eq 't' });
 is(ask($caller, 'INSERT INTO t VALUES (1)'), '25006', 'a session stays read-only if all nodes are');

@@ -17,7 +17,7 @@ BEGIN
 use Digest::MD5 qw(md5);
 use IO::Socket::INET;
 use PaxosKV::Certificates;
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(query);
 use POSIX ();
 use PostgreSQL::Test::Utils;
@@ -230,10 +230,10 @@ $cluster->set_hba(1, $refusal =~ /Add the line "(.*?)"/, 'local all all trust');
 is($cluster->login(2, $app), 'app on 1', "the hint's line works");
 
 my $attributes = "SELECT rolcanlogin, rolsuper, rolpassword IS NULL FROM pg_authid WHERE rolname = '$relay_role'";
-$cluster->query(1, "SET paxoskv.new_objects = local; ALTER ROLE $relay_role LOGIN SUPERUSER PASSWORD NULL");
-is($cluster->login(2, $app), 'app on 1', 'physical mode checks the relay role when a login fails') if PHYSICAL;
+$cluster->query(1, "ALTER ROLE $relay_role LOGIN SUPERUSER PASSWORD NULL");
+is($cluster->login(2, $app), 'app on 1', 'the relay role is checked when a login fails');
 $cluster->comes_to_show(1, $attributes, 'f|f|f', 'a change to the relay role is undone');
-$cluster->query(1, "SET paxoskv.new_objects = local; DROP ROLE $relay_role");
+$cluster->query(1, "DROP ROLE $relay_role");
 is($cluster->login(2, $app), 'app on 1', 'a login waits until a dropped relay role is back');
 
 # ---------------------------------------------------------------- who is relayed
@@ -241,30 +241,17 @@ is($cluster->login(2, $app), 'app on 1', 'a login waits until a dropped relay ro
 $cluster->change("CREATE ROLE reader LOGIN PASSWORD 'fig'; ALTER ROLE app REPLICATION");
 is($cluster->login(2, 'user=reader password=fig'), 'reader on 2', 'a role that is not listed stays');
 is($cluster->login(2, "$socket user=$superuser"), "$superuser on 2", 'a superuser is not a member of every group');
-is($cluster->login(2, "$app dbname=template1"), PHYSICAL ? 'app on 1' : 'app on 2', 'a session in another database stays unless that is replicated');
+is($cluster->login(2, "$app dbname=template1"), 'app on 1', 'a session in another database is relayed');
 my $identifier = $cluster->query(2, 'SELECT system_identifier FROM pg_control_system()');
 like($cluster->login(2, "$app replication=$_", 'IDENTIFY_SYSTEM'), qr/^$identifier\|/, "replication=$_ stays") for qw(true database);
 
 $cluster->configure(2, "paxoskv.relay_roles = 'app, +apps, reader, twin'");
 like($cluster->login(2, 'user=reader password=fig'), qr/"reader" is not in paxoskv.relay_roles on the primary/,
 	'the primary accepts only the roles that it lists');
-$cluster->configure(1, "paxoskv.relay_roles = ''");
-like($cluster->login(2, $app), qr/no role is in paxoskv.relay_roles on the primary/, '... and begins no exchange if it lists none') if LOGICAL;
 $cluster->configure(1, "paxoskv.relay_roles = 'app, +apps, twin'");
 
-$cluster->query(1, 'SET paxoskv.new_objects = local; CREATE ROLE twin LOGIN SUPERUSER');
-if (LOGICAL)
-{
-	$cluster->query(2, 'SET paxoskv.new_objects = local; CREATE ROLE twin LOGIN');
-	like($cluster->login(2, "$socket user=twin"), qr/role "twin", which is local to node 2/, 'a local role does not become its namesake');
+$cluster->query(1, 'CREATE ROLE twin LOGIN SUPERUSER');
 
-	# Node 2's bootstrap superuser gets the name of the primary's local role.
-	my $admin = PaxosKV::Wire->new($cluster->node(2));
-	$admin->ask(query('SET paxoskv.new_objects = local'));
-	$admin->ask(query("UPDATE pg_authid SET rolname = 'renamed' WHERE rolname = 'twin'; UPDATE pg_authid SET rolname = 'twin' WHERE oid = 10"));
-	like($cluster->login(2, "$socket user=twin"), qr/role "twin", which is local to node 1/, '... nor does a bootstrap superuser');
-	$admin->ask(query("UPDATE pg_authid SET rolname = '$superuser' WHERE oid = 10"));
-}
 
 is( $cluster->login(2, $app, 'RESET ROLE; RESET SESSION AUTHORIZATION; DISCARD ALL; SELECT session_user, current_user'),
 	'app|app', 'the session has no other identity to return to');
@@ -275,30 +262,27 @@ like($cluster->login(2, "$app options='-c log_statement=none'"), qr/permission d
 
 # ---------------------------------------------------------------- catalogs that differ between the nodes
 
-# Changes one node's catalog directly, while the other node lags behind or as if it did.
+# Changes the primary's catalog directly, while the standby lags behind.
 sub while_different
 {
-	my ($id, $catalog, $column, $value, $condition, $check) = @_;
-	my $before = $cluster->query($id, "SELECT quote_nullable($column) FROM $catalog WHERE $condition");
-	my $release = PHYSICAL ? $cluster->hold_replay(2) : sub { };
-	$cluster->query($id, "SET paxoskv.new_objects = local; UPDATE $catalog SET $column = $value WHERE $condition");
+	my ($catalog, $column, $value, $condition, $check) = @_;
+	my $before = $cluster->query(1, "SELECT quote_nullable($column) FROM $catalog WHERE $condition");
+	my $release = $cluster->hold_replay(2);
+	$cluster->query(1, "UPDATE $catalog SET $column = $value WHERE $condition");
 	$check->();
-	$cluster->query($id, "SET paxoskv.new_objects = local; UPDATE $catalog SET $column = $before WHERE $condition");
+	$cluster->query(1, "UPDATE $catalog SET $column = $before WHERE $condition");
 	return $release->();
 }
 
-for my $id (1, LOGICAL ? 2 : ())
-{
-	while_different($id, 'pg_authid', 'rolcanlogin', 'false', "rolname = 'app'",
-		sub { is($cluster->wire(2)->login->{state}, '28000', "NOLOGIN on node $id") });
-	while_different($id, 'pg_database', 'datacl', "'{=T/$superuser}'", "datname = 'postgres'",
-		sub { is($cluster->wire(2)->login->{state}, '42501', "no CONNECT on node $id") });
-	while_different($id, 'pg_database', 'datconnlimit', 0, "datname = 'postgres'",
-		sub { is($cluster->wire(2)->login->{state}, '53300', "the database's connection limit on node $id") });
-}
-while_different(1, 'pg_authid', 'rolpassword', "'md5' || md5('pearapp')", "rolname = 'app'",
+while_different('pg_authid', 'rolcanlogin', 'false', "rolname = 'app'",
+	sub { is($cluster->wire(2)->login->{state}, '28000', 'NOLOGIN on the primary') });
+while_different('pg_database', 'datacl', "'{=T/$superuser}'", "datname = 'postgres'",
+	sub { is($cluster->wire(2)->login->{state}, '42501', 'no CONNECT on the primary') });
+while_different('pg_database', 'datconnlimit', 0, "datname = 'postgres'",
+	sub { is($cluster->wire(2)->login->{state}, '53300', "the database's connection limit on the primary") });
+while_different('pg_authid', 'rolpassword', "'md5' || md5('pearapp')", "rolname = 'app'",
 	sub { like($cluster->login(2, $app), qr/password authentication failed/, 'a password that the primary has replaced') });
-while_different(1, 'pg_authid', 'rolvaliduntil', "'2000-01-01'", "rolname = 'app'",
+while_different('pg_authid', 'rolvaliduntil', "'2000-01-01'", "rolname = 'app'",
 	sub { like($cluster->login(2, $app), qr/password authentication failed/, 'a password that has expired on the primary') });
 
 $cluster->change('ALTER ROLE app CONNECTION LIMIT 1');

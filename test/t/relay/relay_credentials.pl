@@ -11,7 +11,7 @@ use IO::Select;
 use IO::Socket::INET;
 use IO::Socket::UNIX;
 use PaxosKV::Certificates;
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving;
 use POSIX ();
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -85,9 +85,8 @@ sub set_address
 {
 	my ($port) = @_;
 	$cluster->configure(1, "paxoskv.sql_address = '127.0.0.1:$port'");
-	my $address = PHYSICAL ? 'SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = 1' : "SELECT value FROM paxoskv.kv WHERE key = 'primary/node/1'";
+	my $address = 'SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = 1';
 	$cluster->wait_for('the address to be published', sub { $cluster->query(2, $address) =~ /^127.0.0.1:$port$/m });
-	$cluster->query(2, 'SELECT paxos_sync()') if LOGICAL;
 	return;
 }
 

@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(query);
 use Test::More;
 
@@ -30,54 +30,23 @@ like($cluster->login(2, 'user=app password=apple', "SET tcp_keepalives_idle = 30
 
 subtest 'logins while replay is blocked' => sub {
 	my $report = $cluster->patient_client(2);
-	$cluster->configure(2, PHYSICAL ? 'max_standby_streaming_delay = -1' : 'paxoskv.max_apply_delay = -1');
+	$cluster->configure(2, 'max_standby_streaming_delay = -1');
 	$report->ask('BEGIN; TABLE t');
 	$cluster->query(1, "ALTER TABLE t ADD m int; ALTER ROLE app PASSWORD 'new'; ALTER ROLE reader PASSWORD 'new'; CREATE ROLE late LOGIN PASSWORD 'new'");
 	is($cluster->login(2, "user=$_ password=new " . then_primary(2)), "$_ on 1", "libpq goes on to the next host for $_") for qw(app reader late);
-	like($cluster->login(2, "user=$_ " . then_primary(2)), qr/password authentication failed/, "an old password fails: $_")
-	  for 'app password=apple', LOGICAL ? 'reader password=old' : ();
+	like($cluster->login(2, 'user=app password=apple ' . then_primary(2)), qr/password authentication failed/, 'an old password fails');
 	is($cluster->login(2, 'user=idler password=x'), 'idler on 2', 'a role that has not changed is admitted');
-	$cluster->query(1, 'ALTER ROLE idler NOLOGIN');
-	# Like any standby, one in physical mode admits a session that stays on it by the roles that it has replayed.
-	like($cluster->login(2, 'user=idler password=x'), qr/not yet replayed/, '... until its login is revoked') if LOGICAL;
-	$report->ask(PHYSICAL ? 'COMMIT' : 'COMMIT; SELECT paxos_sync()');
-	$cluster->settle if PHYSICAL;
+	$report->ask('COMMIT');
+	$cluster->settle;
 	is($cluster->login(2, 'user=reader password=new'), 'reader on 2', 'after replay, the node judges for itself');
 	like($cluster->login(2, 'user=reader password=old'), qr/password authentication failed/, '... in both ways');
-};
-
-subtest 'changes that concern a role indirectly' => sub {
-	plan skip_all => 'this concerns only the logical engine' if PHYSICAL;
-	$cluster->change("CREATE ROLE team; CREATE ROLE nested LOGIN PASSWORD 'x' IN ROLE team");
-	for my $sql ('ALTER DATABASE postgres OWNER TO team', 'GRANT reader TO team', 'CREATE ROLE division IN ROLE apps ROLE team')
-	{
-		my $report = $cluster->patient_client(2);
-		$report->ask('BEGIN; TABLE t');
-		$cluster->query(1, "ALTER TABLE t ALTER m SET DEFAULT 0; $sql");
-		like($cluster->login(2, 'user=nested password=x'), qr/not yet replayed/, $sql);
-		$report->ask('COMMIT; SELECT paxos_sync()');
-	}
 };
 
 subtest 'a node that has yet to join' => sub {
 	$cluster->new_server(4);
 	$cluster->set_hba(4, 'host all app 127.0.0.1/32 scram-sha-256', 'host all all 127.0.0.1/32 trust');
 	is($cluster->login(4, "user=$_ password=new " . then_primary(4)), "$_ on 1", "sends $_ to the next host") for qw(app reader);
-	if (LOGICAL)
-	{
-		$cluster->query(4, "CREATE ROLE app LOGIN SUPERUSER PASSWORD 'new'");
-		is($cluster->login(4, 'user=app password=new ' . then_primary(4)), 'app on 1', '... even if it knows the role');
-	}
 	$cluster->discard(4);
-};
-
-subtest 'probes' => sub {
-	plan skip_all => 'this concerns only the logical engine' if PHYSICAL;
-	my $problems = "SELECT string_agg(right(key, 1), ' ' ORDER BY key) FROM paxoskv.kv WHERE key ~ '^primary/relay/[12]' AND value ~ '^3.*pg_hba'";
-	$cluster->set_hba(3, 'host all app 127.0.0.1/32 scram-sha-256');
-	$cluster->comes_to_show(1, $problems, '1 2', 'the other nodes find that a secondary would refuse them');
-	$cluster->set_hba(3, 'local all all trust', 'host all all 127.0.0.1/32 scram-sha-256');
-	$cluster->comes_to_show(1, $problems, '', '... and that this has been fixed');
 };
 
 subtest 'a frozen node' => sub {

@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use PaxosKV::Serving qw(LOGICAL PHYSICAL);
+use PaxosKV::Serving;
 use PaxosKV::Wire qw(query statement sync);
 use POSIX ();
 use Test::More;
@@ -87,8 +87,7 @@ $wire->ask(query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM orders'))
 is( $cluster->query(2, "SELECT query, backend_xmin, xact_start, (SELECT count(*) FROM pg_locks l WHERE l.pid = a.pid) "
 		  . 'FROM pg_stat_activity a WHERE pid = ' . $wire->pid),
 	'relayed to node 1|||0', 'the relaying backend holds no snapshot and no lock');
-my $barrier = 'CREATE DATABASE scratch; DROP DATABASE scratch';
-ok(PHYSICAL ? $cluster->change($barrier) : $cluster->try(2, "SET paxoskv.new_objects = local; $barrier")->{ok}, '... and absorbs barriers');
+ok($cluster->change('CREATE DATABASE scratch; DROP DATABASE scratch'), '... and absorbs barriers');
 $cluster->query(2, 'SELECT pg_terminate_backend(' . $wire->pid . ')');
 is($wire->await->{state}, '57P01', 'terminating the relaying backend');
 ok(wait_for_activity(1, 'true', 0), '... ends the session on the primary');
@@ -117,30 +116,18 @@ my @sessions = map { $cluster->wire($_) } 1 .. 3;
 $cluster->wait_until_connected(1);
 $cluster->query(1, 'SELECT paxos_transfer_primary(2)');
 $cluster->retire(1);
-is($sessions[ $_ - 1 ]->ask($node_id)->{values}[0], 2, "a transfer moves an idle session through node $_") for LOGICAL ? 1 : (), 2, 3;
+is($sessions[ $_ - 1 ]->ask($node_id)->{values}[0], 2, "a transfer moves an idle session through node $_") for 2, 3;
 is($cluster->login($_, 'user=app'), 'app on 2', "a new session through node $_") for 1 .. 3;
-
-# The timeout of physical mode's fixture is short already.
-sub set_primary_timeout
-{
-	my ($seconds, @ids) = @_;
-	return if PHYSICAL;
-	$cluster->configure($_, "paxoskv.primary_timeout = '${seconds}s'") for @ids;
-	return $cluster->comes_to_show(1, "SELECT split_part(value, ' ', 1) FROM paxoskv.kv WHERE key = 'primary/alive'",
-		1000 * $seconds, "the primary has announced a timeout of $seconds s");
-}
 
 # A paused server accepts connections and never answers.
 $wire = $cluster->wire(1);
 $wire->ask(query('LISTEN jobs'));
-set_primary_timeout(3, 1 .. 3);
 $cluster->pause(2);
 like($cluster->login(3, 'user=app'), qr/^app on [13]$/, 'a login while the primary is unreachable waits for its successor');
 my $answer = $wire->await;
 is("$answer->{state} $answer->{detail}", '57P01 The session has executed LISTEN.',
 	'a pinned session on the unreachable primary is ended');
 $cluster->kill(2);
-set_primary_timeout(120, 1, 3);
 
 my $primary = $cluster->wire(1)->ask($node_id)->{values}[0];
 my $survivor = 4 - $primary;

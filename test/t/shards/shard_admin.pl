@@ -98,21 +98,21 @@ subtest 'quotas' => sub {
 	refused('a', "SELECT paxos_split('m', 'team')", '0A000', 'has a quota', 'a split');
 
 	# The home cannot settle the intent while its worker is suspended, so the room stays reserved.
-	configure('b', 'paxoskv.shard_suspend_at', 'settled');
+	configure('b', 'paxoskv.suspend_at', 'settled');
 	my $coordinator = $store->shard('a')->client(1);
-	$coordinator->ask("SET paxoskv.shard_suspend_at = 'decided'");
+	$coordinator->ask("SET paxoskv.suspend_at = 'decided'");
 	$coordinator->send($txn->(3));
 	$store->shard('a')->wait_for('the decision', sub { on('a', "SELECT paxos_get('k')") eq 'x' });
 	refused('b', "SET paxoskv.commit_timeout = 200; SELECT paxos_put('4', 'x', 'team')", '53000', 'transactions across shards', 'room that an intent needs');
-	configure('b', 'paxoskv.shard_suspend_at', '');
+	configure('b', 'paxoskv.suspend_at', '');
 	refused('b', "SELECT paxos_put('4', 'x', 'team')", '53400', 'quota exceeded', 'and has taken');
 	on('a', "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE 'SELECT paxos_txn%' AND state = 'active'");
 	is(($store->shard('a')->answers_of($coordinator))[0]{state}, '40003', 'a cancel after the decision is not reported as a failure');
 
-	configure('b', 'paxoskv.shard_suspend_at', 'settled');
-	refused('a', "SET statement_timeout = 500; SET paxoskv.shard_suspend_at = 'prepared'; " . $txn->(3), '57014', 'timeout', 'a cancel before it is');
+	configure('b', 'paxoskv.suspend_at', 'settled');
+	refused('a', "SET statement_timeout = 500; SET paxoskv.suspend_at = 'prepared'; " . $txn->(3), '57014', 'timeout', 'a cancel before it is');
 	is(on('b', "SELECT paxos_put('3', 'y', 'team') > 0"), 't', 'and releases the keys without the help of a worker');
-	configure('b', 'paxoskv.shard_suspend_at', '');
+	configure('b', 'paxoskv.suspend_at', '');
 	on('a', "SELECT paxos_drop_quota('team'); SELECT paxos_split('m', 'team')");
 	refused('c', "SELECT paxos_set_quota('team', 100)", '0A000', 'because it is split', 'a quota on a split partition');
 	on('a', "SELECT paxos_move_range('a', 'team'); SELECT paxos_clear('team'); SELECT paxos_clear('default')");

@@ -35,7 +35,7 @@ sub discard
 sub suspend_worker
 {
 	my ($shard, $step) = @_;
-	$store->query($shard, "ALTER SYSTEM SET paxoskv.shard_suspend_at = '$step'");
+	$store->query($shard, "ALTER SYSTEM SET paxoskv.suspend_at = '$step'");
 	return $store->query($shard, 'SELECT pg_reload_conf()');
 }
 

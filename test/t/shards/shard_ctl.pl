@@ -30,7 +30,7 @@ sub ranges { return join ' ', map { ($_->{start_key} // '') . ":$_->{shard}" } r
 sub suspend_worker
 {
 	my ($shard, $step) = @_;
-	$store->query($shard, "ALTER SYSTEM SET paxoskv.shard_suspend_at = '$step'");
+	$store->query($shard, "ALTER SYSTEM SET paxoskv.suspend_at = '$step'");
 	return $store->query($shard, 'SELECT pg_reload_conf()');
 }
 

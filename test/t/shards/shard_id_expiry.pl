@@ -66,12 +66,12 @@ is(increment('far', new_id('b')), 5, 'a new one is accepted there');
 move('small', 'b');
 forget_ids_in('far');
 my $before_copy = new_id('b');
-$store->query('b', $_) for q{ALTER SYSTEM SET paxoskv.shard_suspend_at = 'released'}, 'SELECT pg_reload_conf()';
+$store->query('b', $_) for q{ALTER SYSTEM SET paxoskv.suspend_at = 'released'}, 'SELECT pg_reload_conf()';
 my $mover = $store->shard('a')->patient_client(1);
 $mover->send("SELECT paxos_move_range('b', 'far')");
 $store->shard('b')->node(1)->wait_for_log(qr/suspended at step "released"/);
 is(increment('small', $before_copy), 1, 'a copy that is still arriving does not make its destination refuse an ID');
-$store->query('b', $_) for 'ALTER SYSTEM RESET paxoskv.shard_suspend_at', 'SELECT pg_reload_conf()';
+$store->query('b', $_) for 'ALTER SYSTEM RESET paxoskv.suspend_at', 'SELECT pg_reload_conf()';
 is($mover->await(60)->{state}, '00000', '... and the move ends');
 
 # The session has asked shard a for its revision so recently that it would not ask again by itself.

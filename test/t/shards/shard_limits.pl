@@ -49,7 +49,7 @@ for my $case ([ prepared => 'x' ], [ decided => 'decided' ])
 	my $coordinator = $store->shard('a')->patient_client(1);
 	my $pid = $coordinator->ask('SELECT pg_backend_pid()')->{value};
 	my $log = -s $store->shard('a')->node(1)->logfile;
-	$coordinator->ask("SET paxoskv.$_") for "shard_suspend_at = '$step'", "commit_timeout = '1min'";
+	$coordinator->ask("SET paxoskv.$_") for "suspend_at = '$step'", "commit_timeout = '1min'";
 	$coordinator->send(txn($step, 1000));
 	$store->shard('a')->node(1)->wait_for_log(qr/suspended at step "$step"/, $log);
 	$store->query('a', "SELECT pg_terminate_backend($pid)");

@@ -36,7 +36,7 @@ subtest 'a transaction that is decided, but not finished' => sub {
 	# The participant's worker would otherwise finish the transaction after an election timeout.
 	suspend_worker('settled');
 	my $coordinator = $home->patient_client(1);
-	$coordinator->ask("SET paxoskv.shard_suspend_at = 'decided'");
+	$coordinator->ask("SET paxoskv.suspend_at = 'decided'");
 	$coordinator->send(
 		q{SELECT paxos_txn('[{"key": "checked", "partition": "far", "value": "old"}]',}
 		  . q{ '[{"op": "put", "key": "k", "value": "new"}, {"op": "put", "key": "written", "partition": "far", "value": "new"}]', '[]')});
@@ -174,7 +174,7 @@ subtest 'a rebalancing that takes long to measure the ranges' => sub {
 	$far->query($_, "ALTER SYSTEM SET paxoskv.delay = 150; SELECT pg_reload_conf()") for $far->ids;
 	my $measuring = "SELECT xact_start FROM pg_stat_activity WHERE query = 'rebalancing shards' AND xact_start < now() - interval '0.3 s'";
 	my $coordinator = $home->patient_client(1);
-	$coordinator->ask("SET paxoskv.shard_suspend_at = 'prepared'");
+	$coordinator->ask("SET paxoskv.suspend_at = 'prepared'");
 	my $began;
 	$home->wait_for('the worker to measure', sub { $began = on('a', $measuring) });
 	$coordinator->send(q{SELECT paxos_txn('[]', '[{"op": "put", "key": "k", "partition": "empty", "value": ""},}

@@ -41,7 +41,7 @@ subtest 'a transaction that only reads and checks keys of a shard' => sub {
 	my $state_of = sub { $store->try('a', "SET paxoskv.commit_timeout = '1s'; $_[0]")->{state} };
 	$store->suspend_at('a', 'settled');
 	my ($coordinator, $writer) = map { $first->patient_client(1) } 1 .. 2;
-	$coordinator->ask("SET paxoskv.shard_suspend_at = 'prepared'");
+	$coordinator->ask("SET paxoskv.suspend_at = 'prepared'");
 	$coordinator->send($reading);
 	$store->wait_until_suspended('a');
 
@@ -64,7 +64,7 @@ subtest 'a fenced transaction whose home is down' => sub {
 	# The first shard's worker must not settle the transaction before its home is gone.
 	$store->suspend_at('a', 'settled');
 	my $coordinator = $first->patient_client(1);
-	$coordinator->ask("SET paxoskv.shard_suspend_at = 'prepared'");
+	$coordinator->ask("SET paxoskv.suspend_at = 'prepared'");
 	my $puts = join ', ', map { qq({"op": "put", "partition": "$_", "key": "k", "value": 1}) } qw(orders stock);
 	$coordinator->send(qq{SELECT paxos_txn('[{"lock": "fence", "token": $token}]', '[$puts]', '[]')});
 	$first->wait_for('the intent', sub { on('a', "SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'shard/intent/%'") });
@@ -97,7 +97,7 @@ sub hold
 	my $coordinator = $first->patient_client(1);
 	my $pid = $coordinator->ask('SELECT pg_backend_pid()')->{value};
 	my $offset = -s $first->node(1)->logfile;
-	$coordinator->ask("SET paxoskv.shard_suspend_at = 'prepared'");
+	$coordinator->ask("SET paxoskv.suspend_at = 'prepared'");
 	$coordinator->send(qq{SELECT paxos_txn('[$check]', '[{"op": "get", "partition": "orders", "key": "n"}]', '[]')});
 	$first->node(1)->wait_for_log(qr/suspended at step "prepared"/, $offset);
 	return sub { kill 'INT', $pid; $coordinator->await; $coordinator->close; };
@@ -188,9 +188,9 @@ subtest 'readers stop yielding to a writer' => sub {
 	$session->await;
 
 	my $reader = $first->patient_client(1);
-	$session->ask("SET paxoskv.shard_suspend_at = ''");
+	$session->ask("SET paxoskv.suspend_at = ''");
 	$store->suspend_at('a', 'prepared');
-	$first->wait_for('the setting', sub { $reader->ask('SHOW paxoskv.shard_suspend_at')->{value} });
+	$first->wait_for('the setting', sub { $reader->ask('SHOW paxoskv.suspend_at')->{value} });
 	$reader->send($reading);
 	$store->wait_until_suspended('a');
 	my $before = on('a', $retries);

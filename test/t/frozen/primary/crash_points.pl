@@ -32,7 +32,7 @@ sub has_rows
 	return is("@counts", "$count $count $count", $test);
 }
 
-is($cluster->try_as_app("SET paxoskv.$_ = 'commit_ready'")->{state}, '42501', "an ordinary role cannot set paxoskv.$_") for qw(suspend_at shard_suspend_at);
+is($cluster->try_as_app("SET paxoskv.$_ = 'commit_ready'")->{state}, '42501', "an ordinary role cannot set paxoskv.$_") for qw(suspend_at suspend_at);
 
 for my $case ([ commit_ready => 0, 'before it submits a commit loses it' ], [ commit_chosen => 1, 'before its local commit keeps it' ])
 {
