@@ -1,11 +1,11 @@
 package PaxosKV::Clients;
 
-# Clients that send one statement after another while a test breaks the cluster: the base class of Writers, Bank, Ledger and
+# Clients that send one statement after another while a test breaks the cluster: the base class of Writers, Ledger and
 # ShardHistory.  Their objects have a cluster and clients, each with the id of its node and the time from which on it is free.  They
 # say by send_next(CLIENT) what comes next, and by judge(CLIENT, ANSWER) what an answer means; there done_after is set to the
 # time at which the statement was sent that did what the client wants.  A client's "todo" lists statements that it must still send.
 #
-# The first three keep the same history: { name => { name, sent, acknowledged, is_unknown } }, of writes that each leave a row with that
+# The first two keep the same history: { name => { name, sent, acknowledged, is_unknown } }, of writes that each leave a row with that
 # name.  A write that is neither acknowledged nor unknown was refused.
 
 use strict;

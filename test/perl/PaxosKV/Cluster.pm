@@ -18,6 +18,7 @@ use warnings;
 
 use List::Util qw(min);
 use PaxosKV::Config;
+use PaxosKV::Ctl;
 use PaxosKV::LogScan;
 use PaxosKV::Node;
 use PaxosKV::Psql;
@@ -571,6 +572,41 @@ sub wait_until_equal
 		});
 	die "state hashes differ at one slot: @{[ sort keys %hashes ]}\n" . $self->describe if keys %hashes != 1;
 	return (keys %hashes)[0];
+}
+
+# Returns a line that describes the first difference between two long texts, or an empty string.
+sub first_difference
+{
+	my ($got, $expected) = @_;
+	my @got = split /\n/, $got;
+	my @expected = split /\n/, $expected;
+	my $line = 0;
+	$line++ while $line < @got && $line < @expected && $got[$line] eq $expected[$line];
+	return $line == @got && $line == @expected ? '' : sprintf 'line %d: "%.300s" instead of "%.300s"', $line + 1,
+	  $got[$line] // 'the end', $expected[$line] // 'the end';
+}
+
+# ---------------------------------------------------------------- backups
+
+# Takes a backup on that node, and returns its path.
+sub back_up
+{
+	my ($self, $id) = @_;
+	my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
+	my ($status, undef, $errors) = PaxosKV::Ctl->new($self, $id)->run('backup', '--fast', $file);
+	die "the backup has failed: $errors" if $status != 0;
+	return $file;
+}
+
+# Returns a new cluster of one node that has restored a backup or an archive.
+sub restored
+{
+	my ($class, $path) = @_;
+	my $self = $class->new(nodes => 1);
+	my ($status, undef, $errors) = PaxosKV::Ctl->new($self)->run('restore', $path);
+	die "the restore has failed: $errors" if $status != 0;
+	$self->wait_until_formed;
+	return $self;
 }
 
 # ---------------------------------------------------------------- processes

@@ -1,9 +1,9 @@
 package PaxosKV::Ledger;
 
-# Clients that write in all three ways at once: puts, transfers in a multi-writer table, and transfers in primary mode.  The ledger
-# records when each write was sent and acknowledged, so it can tell whether a restored cluster is a state that the old one had.
+# Clients that put single keys, and transfer amounts between keys in transactions.  The ledger records when each write was sent and
+# acknowledged, so it can tell whether a restored cluster is a state that the old one had.
 #
-#   my $ledger = PaxosKV::Ledger->new($cluster);    # a PaxosKV::Primary
+#   my $ledger = PaxosKV::Ledger->new($cluster);
 #   $ledger->run(1);
 #   my $begun = time;
 #   ... take a backup while the clients run, and restore it into $new ...
@@ -19,34 +19,29 @@ use parent 'PaxosKV::Clients';
 
 use constant ACCOUNTS => 50;
 
-my @schemas = qw(public replicated);
-
 sub new
 {
 	my ($class, $cluster) = @_;
 	my $self = bless { cluster => $cluster, writes => {} }, $class;
-	$cluster->query(
-		$cluster->primary, qq{
-		SET paxoskv.replicate_definitions = on;
-		CREATE TABLE $_.accounts (id int PRIMARY KEY, balance int NOT NULL);
-		CREATE TABLE $_.transfers (name text PRIMARY KEY, payer int, payee int, amount int);
-		INSERT INTO $_.accounts SELECT generate_series(1, @{[ACCOUNTS]}), 0}) for @schemas;
-	$self->{clients} = [ map { { kind => $_, free_at => 0 } } ('keys', @schemas) x 2 ];
+	$cluster->query(1, "SELECT paxos_batch(array_agg(i::text), array_agg('0'::text), 'accounts') FROM generate_series(1, ${\ACCOUNTS}) AS i");
+	$self->{clients} = [ map { { kind => $_, free_at => 0 } } qw(put transfer) x 3 ];
 	return $self;
 }
 
 sub statement
 {
 	my ($kind, $name) = @_;
-	return "SELECT paxos_put('$name', '', partition => 'ledger')" if $kind eq 'keys';
+	return "SELECT paxos_put('$name', '', partition => 'ledger')" if $kind eq 'put';
 	my $payer = 1 + int rand ACCOUNTS;
 	my $payee = 1 + ($payer + int rand(ACCOUNTS - 1)) % ACCOUNTS;
 	my $amount = 1 + int rand 9;
-	return "WITH moved AS (UPDATE $kind.accounts SET balance = balance + CASE id WHEN $payer THEN -$amount ELSE $amount END "
-	  . "WHERE id IN ($payer, $payee)) INSERT INTO $kind.transfers VALUES ('$name', $payer, $payee, $amount)";
+	my %changes = ($payer => -$amount, $payee => $amount);
+	my $operations = join ', ', qq({"op": "put", "partition": "ledger", "key": "$name", "value": "$payer $payee $amount"}),
+	  map { qq({"op": "increment", "partition": "accounts", "key": "$_", "by": $changes{$_}}) } sort keys %changes;
+	return "SELECT paxos_txn('[]', '[$operations]', '[]') -> 'revision'";
 }
 
-# A client tries a random node after each error, which is also how it finds the primary.
+# A client tries a random node after each error.
 sub send_next
 {
 	my ($self, $client) = @_;
@@ -69,7 +64,7 @@ sub judge
 	}
 	my $write = $client->{write};
 	$write->{acknowledged} = $answer->{received};
-	$write->{revision} = $answer->{value} if $client->{kind} eq 'keys';
+	$write->{revision} = $answer->{value};
 	$self->{latest}{ $client->{kind} } = max($write->{sent}, $self->{latest}{ $client->{kind} } // 0);
 	return;
 }
@@ -79,19 +74,22 @@ sub make_progress
 {
 	my ($self) = @_;
 	my $begun = time;
-	return $self->run_until('writes of each kind', sub { 3 == grep { $_ >= $begun } values %{ $self->{latest} } });
+	return $self->run_until('writes of each kind', sub { 2 == grep { $_ >= $begun } values %{ $self->{latest} } });
 }
 
 # ---------------------------------------------------------------- checking a restored cluster
 
 sub wrong_balances
 {
-	my ($cluster, $id, $schema) = @_;
-	my $correct = $cluster->query(
-		$id, qq{
-		SELECT count(*) FROM $schema.accounts
-		WHERE balance = (SELECT coalesce(sum(CASE id WHEN payee THEN amount WHEN payer THEN -amount END), 0) FROM $schema.transfers)});
-	return $correct == ACCOUNTS ? () : "only $correct balances in schema $schema match its transfers";
+	my ($cluster) = @_;
+	my %balances = split /[|\n]/, $cluster->query(1, q{SELECT key, value FROM paxoskv.kv WHERE partition = 'accounts'});
+	for my $transfer (split /\n/, $cluster->query(1, q{SELECT value FROM paxoskv.kv WHERE partition = 'ledger' AND value <> ''}))
+	{
+		my ($payer, $payee, $amount) = split ' ', $transfer;
+		$balances{$payer} += $amount;
+		$balances{$payee} -= $amount;
+	}
+	return map { "account $_ does not match its transfers" } grep { ($balances{$_} // 'inf') != 0 } 1 .. ACCOUNTS;
 }
 
 # Returns a line for each way in which the cluster differs from the old one at that revision.  It must have every write that was
@@ -100,14 +98,11 @@ sub anomalies
 {
 	my ($self, $cluster, $revision, $not_before) = @_;
 	my $writes = $self->{writes};
-	my $id = $cluster->primary;
-	$cluster->query($id, 'SELECT paxos_sync()');
-	my %found = map { $_ => 1 } split /\n/,
-	  $cluster->query($id, join ' UNION ALL ', q{SELECT key FROM paxoskv.kv WHERE partition = 'ledger'},
-		map { "SELECT name FROM $_.transfers" } @schemas);
+	$cluster->query(1, 'SELECT paxos_sync()');
+	my %found = map { $_ => 1 } split /\n/, $cluster->query(1, q{SELECT key FROM paxoskv.kv WHERE partition = 'ledger'});
 	my @present = grep { $found{ $_->{name} } } @$writes{ sort keys %$writes };
 	$not_before = max($not_before, map { $_->{sent} } @present);
-	return (map { wrong_balances($cluster, $id, $_) } @schemas),
+	return wrong_balances($cluster),
 	  $self->contradictions(\%found, sub { $_[0]{acknowledged} < $not_before || ($_[0]{revision} // 'inf') <= $revision }),
 	  map { "$_->{name} is later than revision $revision" } grep { ($_->{revision} // 0) > $revision } @present;
 }

@@ -45,9 +45,9 @@ sub fill_log
 	my ($self, $seconds) = @_;
 	return if $seconds < $seconds_to_show_growth;
 	my $cluster = $self->{cluster};
-	my $primary = $cluster->primary;
+	my $writer = $cluster->isa('PaxosKV::Physical') ? $cluster->primary : 1;
 	my $filler = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 30000))";
-	$cluster->try($primary, "SELECT count(paxos_cas('filler', 'absent', $filler)) FROM generate_series(1, 50)")
+	$cluster->try($writer, "SELECT count(paxos_cas('filler', 'absent', $filler)) FROM generate_series(1, 50)")
 	  while grep { $cluster->query($_, 'SELECT log_bytes FROM paxoskv.stat_log') < 1024**3 } $cluster->ids;
 	return;
 }
@@ -82,7 +82,7 @@ sub replace_node_3
 	my $cluster = $self->{cluster};
 	$cluster->discard(3);
 	$cluster->wait_for('node 3 to be missed', sub { $cluster->try(1, 'SELECT connected FROM paxoskv.nodes WHERE node_id = 3')->{out} eq 'f' });
-	$cluster->primary;
+	$cluster->isa('PaxosKV::Physical') ? $cluster->primary : $cluster->wait_until_formed;
 	$cluster->plain_server(3);
 	return succeed($cluster->set_up(3, 'join', '--yes', '--force'));
 }
@@ -94,7 +94,7 @@ sub measure_workers
 {
 	my ($self, $id) = @_;
 	my $cluster = $self->{cluster};
-	my $workers = 'paxoskv (consensus|apply|replay|term|lease|steward|WAL)|startup';
+	my $workers = 'paxoskv (consensus|apply|lease|steward|WAL)|startup';
 	my @pids = $cluster->pids_like($id, qr/: (?:$workers)/);
 	my @listed = split /\n/, $cluster->query($id, "SELECT pid FROM pg_stat_activity WHERE backend_type ~ '^($workers)'");
 	return (

@@ -3,7 +3,7 @@ package PaxosKV::Workload;
 # An application that uses keys, a lock and tables through all three nodes, as the relayed role "app".  Its clients are separate
 # processes, so they keep working while the test waits for a restart.  Each checks every result against its previous one.
 #
-#   my $workload = PaxosKV::Workload->new($cluster);    # a PaxosKV::Primary or PaxosKV::Physical
+#   my $workload = PaxosKV::Workload->new($cluster);    # a PaxosKV::Physical
 #   $workload->start;
 #   ... restart nodes, and call $workload->migrate ...
 #   $workload->stop_and_check;
@@ -122,7 +122,7 @@ sub migrate
 	for my $ddl ('ALTER TABLE accounts DROP IF EXISTS note', 'ALTER TABLE accounts ADD IF NOT EXISTS note float8 DEFAULT random()',
 		'CREATE INDEX IF NOT EXISTS notes ON accounts (note)', 'DROP TABLE IF EXISTS report; CREATE TABLE report AS SELECT generate_series(1, 30000) AS n')
 	{
-		$cluster->wait_for($ddl, sub { $cluster->try_as_app($ddl)->{ok} });
+		$cluster->wait_for($ddl, sub { $cluster->try($cluster->primary, "SET SESSION AUTHORIZATION app; $ddl")->{ok} });
 	}
 	return;
 }

@@ -40,30 +40,24 @@ sub detail
 
 $cluster->put(1, 'first', 'write');
 $cluster->query(1, <<'SQL');
-SELECT paxos_define('CREATE TABLE stock (id int PRIMARY KEY, n int)');
-SELECT paxos_define('CREATE TABLE parts (id int PRIMARY KEY REFERENCES stock)');
-INSERT INTO replicated.stock SELECT i, 0 FROM generate_series(1, 5) AS i;
 CREATE TABLE own (id int PRIMARY KEY);
 CREATE ROLE reader;
-GRANT USAGE ON SCHEMA paxoskv, replicated TO reader;
+GRANT USAGE ON SCHEMA paxoskv TO reader;
 SQL
 
 subtest 'commands that lock a table before they check privileges' => sub {
-	my $holder = session('BEGIN', 'LOCK paxoskv.kv, replicated.stock IN SHARE UPDATE EXCLUSIVE MODE', 'TABLE paxoskv.kv', 'TABLE replicated.stock');
+	my $holder = session('BEGIN', 'LOCK paxoskv.kv IN SHARE UPDATE EXCLUSIVE MODE', 'TABLE paxoskv.kv');
 	my $reader = session('SET ROLE reader', "SET lock_timeout = '1ms'", 'CREATE TEMP TABLE mine (id int) PARTITION BY LIST (id)',
 		'CREATE INDEX mine_index ON mine (id)', 'CREATE TEMP TABLE plain (id int)');
-	for my $index ('paxoskv.kv_key', 'replicated.stock_pkey')
-	{
-		my $table = $index =~ s/_p?key//r;
-		is($reader->ask($_)->{state}, '42501', $_) for (
-			"CREATE TEMP TABLE part PARTITION OF $table DEFAULT", "CREATE TEMP TABLE child () INHERITS ($table)",
-			"CREATE TEMP TABLE child (id int REFERENCES $table)", "ALTER TABLE plain ADD FOREIGN KEY (id) REFERENCES $table",
-			"ALTER TABLE plain ADD other int REFERENCES $table", "ALTER TABLE plain INHERIT $table",
-			"ALTER TABLE mine ATTACH PARTITION $table DEFAULT", "ALTER TABLE mine DETACH PARTITION $table",
-			"ALTER INDEX mine_index ATTACH PARTITION $index", "ALTER INDEX $index DEPENDS ON EXTENSION plpgsql",
-			"CREATE TRIGGER t BEFORE UPDATE ON $table EXECUTE FUNCTION suppress_redundant_updates_trigger()",
-			"CREATE RULE r AS ON INSERT TO $table DO NOTHING", "CREATE INDEX ON $table ((1))", "REINDEX TABLE $table", "CLUSTER $table");
-	}
+	my ($table, $index) = ('paxoskv.kv', 'paxoskv.kv_key');
+	is($reader->ask($_)->{state}, '42501', $_) for (
+		"CREATE TEMP TABLE part PARTITION OF $table DEFAULT", "CREATE TEMP TABLE child () INHERITS ($table)",
+		"CREATE TEMP TABLE child (id int REFERENCES $table)", "ALTER TABLE plain ADD FOREIGN KEY (id) REFERENCES $table",
+		"ALTER TABLE plain ADD other int REFERENCES $table", "ALTER TABLE plain INHERIT $table",
+		"ALTER TABLE mine ATTACH PARTITION $table DEFAULT", "ALTER TABLE mine DETACH PARTITION $table",
+		"ALTER INDEX mine_index ATTACH PARTITION $index", "ALTER INDEX $index DEPENDS ON EXTENSION plpgsql",
+		"CREATE TRIGGER t BEFORE UPDATE ON $table EXECUTE FUNCTION suppress_redundant_updates_trigger()",
+		"CREATE RULE r AS ON INSERT TO $table DO NOTHING", "CREATE INDEX ON $table ((1))", "REINDEX TABLE $table", "CLUSTER $table");
 };
 
 subtest 'the status names who is in the way' => sub {
@@ -77,10 +71,10 @@ subtest 'the status names who is in the way' => sub {
 };
 
 subtest 'apply overtakes a statement that is queued behind a writer' => sub {
-	for my $statement ('VACUUM FULL replicated.stock', 'REINDEX TABLE replicated.stock')
+	for my $statement ('VACUUM FULL paxoskv.kv', 'REINDEX TABLE paxoskv.kv')
 	{
 		kill 'STOP', $apply;
-		my $writer = submitted(session(), 'UPDATE replicated.stock SET n = n WHERE id = 5');
+		my $writer = submitted(session('BEGIN', 'TABLE paxoskv.kv'), q{SELECT paxos_put('a', 'b') \; COMMIT});
 		my $queued = blocked(session(), $statement);
 		kill 'CONT', $apply;
 		is(outcome($writer) . ' ' . outcome($queued), '00000 00000', "both the writer and $statement succeed");
@@ -97,7 +91,7 @@ subtest 'a writer that is interrupted while it waits for apply as a lock' => sub
 			q{COPY (SELECT LIMIT 0) TO PROGRAM 'kill -STOP %1$d; sleep 0.05; kill -INT %1$d; kill -CONT %1$d'} ])
 	{
 		my ($name, $template) = @$case;
-		my $writer = submitted(session("\\set VERBOSITY verbose\nSELECT"), 'INSERT INTO replicated.stock VALUES (-pg_backend_pid(), 0)');
+		my $writer = submitted(session("\\set VERBOSITY verbose\nSELECT"), "SELECT paxos_put('interrupted', '')");
 		my $interrupt = sprintf $template, $writer->{backend};
 		# Each lock wait lasts 10 ms, so the server polls for it.
 		$cluster->query(1, <<"SQL");
@@ -114,16 +108,15 @@ SQL
 	}
 	$end_hold->();
 	outcome($put);
-	$cluster->query(1, 'SELECT paxos_sync(); DELETE FROM replicated.stock WHERE id < 0');
 };
 
 subtest 'a commit in two phases holds nothing that apply needs' => sub {
-	my $client = session('SET paxoskv.in_transaction = join', 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'TABLE replicated.stock', 'SAVEPOINT s',
+	my $client = session('SET paxoskv.in_transaction = join', 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'TABLE paxoskv.kv', 'SAVEPOINT s',
 		'LOCK paxoskv.kv IN ACCESS SHARE MODE', 'INSERT INTO own VALUES (1)', "SELECT paxos_put('joined', 'key')");
-	my @queued = map { blocked(session(), "VACUUM FULL $_") } 'paxoskv.kv', 'replicated.stock';
+	my $queued = blocked(session(), 'VACUUM FULL paxoskv.kv');
 	$client->send('COMMIT');
 	is_deeply([ @{ $client->await($cluster->patience) }{qw(state rows)} ], [ '00000', [] ], 'COMMIT succeeds, without a warning');
-	is(outcome($_), '00000', 'and so does VACUUM FULL') for @queued;
+	is(outcome($queued), '00000', 'and so does VACUUM FULL');
 };
 
 subtest 'a deadlock through a prepared transaction' => sub {
@@ -134,52 +127,6 @@ subtest 'a deadlock through a prepared transaction' => sub {
 	is(outcome($client), '00000', 'the transaction commits');
 	is(outcome($vacuum), '57014', 'the statement that apply queued behind is canceled');
 	outcome($between);
-};
-
-subtest 'DDL that needs a table which a commit in two phases has written' => sub {
-	$cluster->query(1, "SELECT paxos_define('CREATE DOMAIN amount AS int'); CREATE TABLE debts (sum replicated.amount)");
-	kill 'STOP', $apply;
-	my $chosen = $cluster->status(1, 'chosen_slot');
-	my $definer = session();
-	$definer->send("SELECT paxos_define('ALTER DOMAIN amount ADD CHECK (VALUE > 0)')");
-	$cluster->wait_for('the DDL to be chosen', sub { $cluster->status(1, 'chosen_slot') > $chosen });
-	my $client = submitted(session('SET paxoskv.in_transaction = join', 'BEGIN', 'INSERT INTO debts VALUES (1)', "SELECT paxos_put('debt', '1')"), 'COMMIT');
-	kill 'CONT', $apply;
-	is(outcome($client) . ' ' . outcome($definer), '40001 00000', 'the commit gives way');
-};
-
-# The first transaction has released its rows for apply, and the second has taken one of them.
-for my $case (
-	[ 'UPDATE replicated.stock SET n = n + 1 WHERE id = 1', 'UPDATE replicated.stock SET n = n + 10 WHERE id = 1' ],
-	[ 'INSERT INTO replicated.stock VALUES (6, 1)', 'INSERT INTO replicated.stock VALUES (6, 10)', 'SAVEPOINT s' ],
-	[ 'DELETE FROM replicated.stock WHERE id = 2', 'INSERT INTO replicated.parts VALUES (2)' ],
-	[ 'UPDATE replicated.stock SET n = 1 WHERE id = 3', 'DELETE FROM replicated.stock WHERE id = 3', 'SAVEPOINT s', 'SELECT 1 / 0', 'syntax error', 'ROLLBACK TO s' ])
-{
-	my ($winning, @losing) = @$case;
-	my $first = session('BEGIN', $winning);
-	kill 'STOP', $apply;
-	submitted($first, 'COMMIT');
-	my $second = session('BEGIN', @losing);
-	kill 'CONT', $apply;
-	is(outcome($first), '00000', "$winning commits beside an idle transaction");
-	is(join(' ', map { $second->ask($_)->{state} } @losing > 1 ? ('INSERT INTO own VALUES (9)', 'ROLLBACK') : 'COMMIT', 'SELECT 1'),
-		@losing > 1 ? '40001 00000 00000' : '40001 00000', '... which fails, and keeps its connection');
-}
-is($cluster->query(1, 'SELECT sum(n), count(*), (SELECT count(*) FROM replicated.parts), (SELECT count(*) FROM own) FROM replicated.stock'),
-	'3|5|0|0', 'only the first ones have left anything');
-
-subtest 'a turn is not held up by a long statement' => sub {
-	my $count = 'UPDATE replicated.stock SET n = n + 1 WHERE id = 4';
-	my $keeper = session('SELECT pg_advisory_lock(1)');
-	my @clients = map { session() } 1 .. 3;
-	kill 'STOP', $apply;
-	submitted($_, $count) for @clients;
-	kill 'CONT', $apply;
-	outcome($_) for @clients;
-	# The last two have lost a conflict, and expect to need that row again.
-	blocked($clients[1], 'INSERT INTO replicated.parts SELECT 4 FROM pg_advisory_xact_lock(1)');
-	$clients[2]->send($count);
-	is(outcome($clients[2]), '00000', 'the next update of the row gets through');
 };
 
 subtest 'a waiter for a lock that apply waits for' => sub {
@@ -196,9 +143,10 @@ subtest 'a waiter for a lock that apply waits for' => sub {
 
 subtest 'a local writer that is prepared' => sub {
 	my $begin = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
-	session($begin, 'INSERT INTO own SELECT 100 + n FROM replicated.stock WHERE id = 5', "PREPARE TRANSACTION 'late'");
-	$cluster->query(1, 'UPDATE replicated.stock SET n = n + 1 WHERE id = 5');
-	my $reader = session($begin, 'SELECT n FROM replicated.stock WHERE id = 5');
+	my $query = "FROM paxoskv.data WHERE key = 'first'";
+	session($begin, "INSERT INTO own SELECT 100 + length(value) $query", "PREPARE TRANSACTION 'late'");
+	$cluster->put(1, 'first', 'changed');
+	my $reader = session($begin, "SELECT value $query");
 	is($reader->ask('SELECT count(*) FROM own')->{state}, '40001', 'is not missed by one who has seen a later write of what it read');
 	$cluster->query(1, "COMMIT PREPARED 'late'");
 };

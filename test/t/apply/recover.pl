@@ -4,7 +4,6 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
-use PaxosKV::Tables;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -13,7 +12,6 @@ my $cluster = PaxosKV::Cluster->new(nodes => 3);
 sub wait_for_stop
 {
 	my (@ids) = @_;
-	# On 0.3.0, a call that is already waiting when apply stops waits until its timeout.
 	my $sync = q{SET paxoskv.commit_timeout = '500ms'; SELECT paxos_sync()};
 	$cluster->wait_for("node $_ to stop", sub { $cluster->try($_, $sync)->{state} eq '55000' }) for @ids;
 	return;
@@ -39,30 +37,51 @@ sub recover
 	return $answer->{out};
 }
 
-# The planted bug: DDL fails in the apply worker, but not when a session tries it.
+sub without_library
+{
+	my ($id, $sql) = @_;
+	my $node = $cluster->node($id);
+	$cluster->stop($id);
+	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
+	$node->start;
+	$node->safe_psql('postgres', $sql);
+	$node->stop;
+	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'\n");
+	return $cluster->start($id);
+}
+
+# The planted bug: a clear fails in the apply worker.  PostgreSQL evaluates the constant whenever it plans a statement on the table.
 sub plant
 {
 	my ($id) = @_;
 	$cluster->expect($id, 'stall', like => qr/planted/);
-	return $cluster->query($id, <<'SQL');
-CREATE FUNCTION bug() RETURNS event_trigger LANGUAGE plpgsql AS $$
+	without_library($id, <<'SQL');
+CREATE FUNCTION bug() RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
-	IF EXISTS (SELECT FROM pg_stat_activity WHERE pid = pg_backend_pid() AND backend_type LIKE '%apply%') THEN
+	IF EXISTS (SELECT FROM pg_stat_activity WHERE pid = pg_backend_pid() AND query = 'applying commands') THEN
 		RAISE 'planted' USING ERRCODE = '2F000';
 	END IF;
+	RETURN '';
 END$$;
-CREATE EVENT TRIGGER bug ON ddl_command_start WHEN TAG IN ('CREATE INDEX') EXECUTE FUNCTION bug();
-ALTER EVENT TRIGGER bug ENABLE ALWAYS;
+CREATE STATISTICS bug ON (bug() || key), value FROM paxoskv.kv;
 SQL
+	return $cluster->wait_until_formed;
 }
 
-define($cluster, 'CREATE TABLE items (id int PRIMARY KEY, name text)');
-run_sql($cluster, 1, q{INSERT INTO items VALUES (1, 'fig'); SELECT paxos_put('apple', 'green')});
+sub is_everywhere
+{
+	my ($query, $expected, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is(join(' ', map { $cluster->query($_, $query) } $cluster->ids), join(' ', ($expected) x $cluster->ids), $name);
+}
+
+$cluster->put(1, 'apple', 'green');
+$cluster->query(1, q{SELECT paxos_put('fig', 'ripe', 'items')});
 recover(1, qr/55000.*Apply has not stopped on this node/s);
 
 subtest 'one node has stopped' => sub {
 	plant(3);
-	define($cluster, 'CREATE INDEX fine ON items (name)');
+	$cluster->query(1, q{SELECT paxos_clear('empty')});
 	wait_for_stop(3);
 	recover(3, qr/55000.*Node 1 has not stopped/s);
 	$cluster->wait_for('a snapshot', sub { $cluster->answer(3, 'SELECT paxos_resync()')->{ok} });
@@ -75,9 +94,9 @@ subtest 'commands that stop every node' => sub {
 	$cluster->wait_until_equal;
 	my $slot = $cluster->status(1, 'applied_slot');
 
-	# Node 2 submits the DDL and then a row, before it has noticed anything.
-	my @clients = map { $cluster->patient_client(2) } 1 .. 3;
-	my @statements = (defining('CREATE INDEX bad ON items (id)'), q{SELECT paxos_put('after', 'it')}, q{INSERT INTO replicated.items VALUES (2, 'outdated')});
+	# Node 2 submits the clear and then a put, before it has noticed anything.
+	my @clients = map { $cluster->patient_client(2) } 1, 2;
+	my @statements = (q{SELECT paxos_clear('items')}, q{SELECT paxos_put('after', 'it')});
 	kill 'STOP', $apply;
 	for my $i (0 .. $#statements)
 	{
@@ -90,17 +109,16 @@ subtest 'commands that stop every node' => sub {
 	kill 'CONT', $apply;
 	is($reader->await($cluster->patience)->{state}, '55000', 'a read that is waiting when apply stops is refused');
 	wait_for_stop(1, 2, 3);
-	is($clients[2]->await($cluster->patience)->{state}, '40001', 'a row that the DDL has outdated is refused');
 
 	# Node 3 could apply the command when it is back.
 	kill 'STOP', $cluster->worker_pid(3, 'apply');
-	$cluster->query(3, 'ALTER EVENT TRIGGER bug DISABLE');
+	$cluster->query(3, 'DROP STATISTICS bug');
 	$cluster->kill(3);
 	$cluster->wait_for('node 1 to lose node 3', sub { $cluster->query(1, 'SELECT connected FROM paxoskv.nodes WHERE node_id = 3') eq 'f' });
 	recover(1, qr/55000.*Node 3 is not reachable.*force => true/s);
 	$cluster->expect_snapshot(2, 3);
 	$cluster->expect([ 2, 3 ], 'difference', like => qr/was called on another node/);
-	my $result = recover(1, qr/^2\|@{[ $slot + 1 ]}\|command s\d+-\d+, a DDL statement, which failed with: planted\n2\|$slot\|that node's state/, 'force => true');
+	my $result = recover(1, qr/^2\|@{[ $slot + 1 ]}\|command s\d+-\d+, with 1 operation, which failed with: planted\n2\|$slot\|that node's state/, 'force => true');
 	is($cluster->get(1, 'after'), 'it', 'that node serves at once, and later commands are applied');
 	my ($name) = $result =~ /command (s\d+-\d+)/;
 	like($cluster->query(1, "SELECT outcome FROM paxos_outcome('$name')"), qr/^not.applied/, 'the command is known not to be applied');
@@ -108,8 +126,9 @@ subtest 'commands that stop every node' => sub {
 	$cluster->wait_for('its snapshot', sub { $cluster->query(3, q{SELECT count(*) FROM paxoskv.kv WHERE key = 'recoveries'}) == 1 });
 	wait_for_service(2, 3);
 	isnt($clients[0]->await($cluster->patience)->{state}, '00000', '... and its client was not told otherwise');
-	is_everywhere($cluster, q{SELECT to_regclass('bad'), count(*) FROM items}, '|1', 'the others follow, also the one that was down');
-	all_agree($cluster, 'all nodes have the same rows');
+	is_everywhere(q{SELECT paxos_get('fig', 'items')}, 'ripe', 'the others follow, also the one that was down');
+	is($cluster->agreeing(1), 3, 'all nodes have the same rows');
+	$cluster->query($_, 'DROP STATISTICS bug') for 1, 2;
 };
 
 subtest 'all nodes differ' => sub {
@@ -118,15 +137,8 @@ subtest 'all nodes differ' => sub {
 	my $seen = $cluster->query(2, q{SELECT FROM paxos_keep_history('apple', '1 day'); SELECT paxos_sync()});
 	for my $id ($cluster->ids)
 	{
-		my $node = $cluster->node($id);
-		$cluster->stop($id);
-		$node->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
-		$node->start;
-		$node->safe_psql('postgres', "ALTER TABLE replicated.items DISABLE TRIGGER paxoskv_capture; UPDATE replicated.items SET name = 'of $id';"
-			  . "ALTER TABLE replicated.items ENABLE ALWAYS TRIGGER paxoskv_capture; UPDATE paxoskv.kv SET value = 'of $id' WHERE key = 'apple'");
-		$node->stop;
-		$node->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'\npaxoskv.verify_interval = '1s'\n");
-		$cluster->start($id);
+		$cluster->node($id)->append_conf('postgresql.conf', "paxoskv.verify_interval = '1s'\n");
+		without_library($id, "UPDATE paxoskv.kv SET value = 'of $id' WHERE key = 'apple'");
 	}
 	wait_for_stop(1, 2, 3);
 	recover(2, qr/\A1\|\d+\|that node's state.*displaced_rows\n3\|\d+\|that node's state[^\n]*\z/);
@@ -135,41 +147,30 @@ subtest 'all nodes differ' => sub {
 	is($events, 'clear, put of 2', 'a watcher does not resume across the recovery');
 	like($cluster->query(2, sprintf $watch, $seen), qr/^idle/, '... but after it, even if nobody writes');
 	wait_for_service(1, 2, 3);
-	is_everywhere($cluster, q{SELECT name, paxos_get('apple') FROM items}, 'of 2|of 2', 'all have the rows of the chosen node');
-	is($cluster->query(3, q{SELECT relation, coalesce(data ->> 'name', data ->> 'value') FROM paxoskv.displaced_rows WHERE data::text ~ 'of 3' ORDER BY 1}),
-		"paxoskv.kv|of 3\nreplicated.items|of 3", "... and keep their own");
+	is_everywhere(q{SELECT paxos_get('apple')}, 'of 2', 'all have the rows of the chosen node');
+	is($cluster->query(3, q{SELECT relation, data ->> 'value' FROM paxoskv.displaced_rows WHERE data::text ~ 'of 3'}),
+		'paxoskv.kv|of 3', '... and keep their own');
 	is($cluster->try(3, 'DROP TABLE paxoskv.displaced_rows')->{state}, '00000', 'that table can be dropped');
 	$cluster->kill($_) for $cluster->ids;
 	$cluster->start($_) for $cluster->ids;
 	wait_for_service(1, 2, 3);
-	all_agree($cluster, 'the recovery survives a crash of all nodes');
+	is($cluster->agreeing(1), 3, 'the recovery survives a crash of all nodes');
 };
 $cluster->stop($_) for $cluster->ids;
 
-# A real bug: version 0.3.0 takes a value that its own apply worker cannot read.
-SKIP:
-{
-	my $released = "$ENV{TESTDIR}/released/0.3.0/pg";
-	skip 'not made: test/upgrade/make-released', 2 if !-x "$released/bin/postgres";
-	$cluster = PaxosKV::Cluster->new(nodes => 1, start => 0);
-	$cluster->node(1)->{_install_path} = $released;
-	$cluster->start(1);
-	$cluster->create_extension(1);
-	$cluster->expect(1, 'stall', like => qr/value too long/);
-	define($cluster, 'CREATE TABLE items (id int PRIMARY KEY, v varchar(3))');
+subtest 'two commands that cannot be applied' => sub {
+	$cluster = PaxosKV::Cluster->new(nodes => 1);
+	$cluster->put(1, 'apple', 'green');
+	plant(1);
 	my ($apply, $slot) = ($cluster->worker_pid(1, 'apply'), $cluster->status(1, 'applied_slot'));
 	my @clients = map { $cluster->patient_client(1) } 1, 2;
 	kill 'STOP', $apply;
-	$clients[$_]->send("INSERT INTO replicated.items SELECT * FROM unnest(ARRAY[ROW($_, 'abcdef'::varchar)]) AS u (id int, v varchar(3))") for 0, 1;
+	$_->send(q{SELECT paxos_clear('default')}) for @clients;
 	$cluster->wait_for('both commands to be chosen', sub { $cluster->status(1, 'chosen_slot') >= $slot + 2 });
 	kill 'CONT', $apply;
 	wait_for_stop(1);
-	$cluster->stop(1);
-	$cluster->node(1)->{_install_path} = undef;
-	$cluster->start(1);
-	$cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
-	recover(1, qr/\A(?:1\|\d+\|command \S+, with 1 operation, which failed with: value too long.*\n?){2}\z/);
-	is(run_sql($cluster, 1, q{INSERT INTO items VALUES (5, 'abc'); TABLE items}), '5|abc', 'a cluster that 0.3.0 has stopped twice runs again after one call');
-}
+	recover(1, qr/\A(?:1\|\d+\|command \S+, with 1 operation, which failed with: planted\n?){2}\z/);
+	is($cluster->get(1, 'apple'), 'green', 'one call discards both');
+};
 
 done_testing();

@@ -1,4 +1,4 @@
-# Archiving in primary mode through a failover, DDL and kills of the archiver, and restores to points in that history.
+# Archiving through a failover and kills of the archiver, and restores to points in that history.
 # PAXOSKV_TEST_RESTORES sets the number of random revisions.
 use strict;
 use warnings;
@@ -6,7 +6,7 @@ use warnings;
 use File::Copy qw(move);
 use List::Util qw(shuffle);
 use PaxosKV::Ctl;
-use PaxosKV::Primary;
+use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -16,7 +16,7 @@ note "PAXOSKV_TEST_SEED=$seed";
 
 my $restores = $ENV{PAXOSKV_TEST_RESTORES} // 1;
 my $directory = PostgreSQL::Test::Utils::tempdir() . '/archive';
-my $old = PaxosKV::Primary->new(replicate => 0, conf => "paxoskv.primary_timeout = '3s'\n");
+my $old = PaxosKV::Cluster->new;
 my $ctl = PaxosKV::Ctl->new($old);
 my $archiver;
 my @points;
@@ -25,26 +25,27 @@ sub files { my ($suffix) = @_; my @files = sort glob "$directory/*.$suffix"; ret
 
 sub wait_until_archived
 {
-	my $revision = $old->put($old->primary, 'marker', 'x');
+	my $revision = $old->put($old->wait_for_leader, 'marker', 'x');
 	$old->wait_for("revision $revision in the archive",
 		sub { ($ctl->run('restore', '--dry-run', '--to-revision', $revision, $directory))[0] == 0 });
 	return;
 }
 
-# Changes rows and a key, and notes the state at that revision.  The summary is small enough to compare at each point.
-my $summary = q{SELECT paxos_get('round'), count(*), md5(string_agg(t::text, '' ORDER BY id)) FROM accounts AS t};
+# The summary is small enough to compare at each point.
+my $summary = q{SELECT paxos_get('round'), count(*), md5(string_agg(t::text, '' ORDER BY key)) FROM paxos_range(partition => 'accounts') AS t};
 
+# Changes some keys, and notes the state at that revision.
 sub write_round
 {
 	my $round = @points;
-	my $primary = $old->primary;
-	$old->as_app(
-		"INSERT INTO accounts (balance) SELECT i FROM generate_series(1, 50) AS i;
-		UPDATE accounts SET balance = balance + $round WHERE id % 3 = 0;
-		DELETE FROM accounts WHERE id % 17 = $round % 17");
-	$old->put($primary, 'round', $round);
-	my ($revision, $hash) = split /\|/, $old->query($primary, 'SELECT applied_slot, state_hash FROM paxos_status()');
-	push @points, { revision => $revision, hash => $hash, summary => $old->query($primary, $summary) };
+	my $leader = $old->wait_for_leader;
+	$old->query(
+		$leader, "SELECT paxos_batch(array_agg('$round/' || i), array_agg(i::text), 'accounts') FROM generate_series(1, 50) AS i;
+		SELECT paxos_increment('0/' || i, $round, 'accounts') FROM generate_series(3, 30, 3) AS i;
+		SELECT paxos_delete_prefix('$round/1', 'accounts')");
+	$old->put($leader, 'round', $round);
+	my ($revision, $hash) = split /\|/, $old->query($leader, 'SELECT applied_slot, state_hash FROM paxos_status()');
+	push @points, { revision => $revision, hash => $hash, summary => $old->query($leader, $summary) };
 	return $points[-1];
 }
 
@@ -52,71 +53,47 @@ sub write_rounds { write_round() for 1 .. 1 + $restores / 3; return; }
 
 # ---------------------------------------------------------------- archiving
 
+$old->put(1, 'first', 'in the base backup');
 $archiver = $ctl->start('archive', $directory);
 $old->wait_for('the first base backup', sub { files('pxb') == 1 });
 like(join(' ', $ctl->run('archive', $directory)), qr/^2 .*another archiver/s, 'a second archiver is refused');
 
-# These rows never pass through the log.
-my $first = $old->wait_for_leader;
-$old->query(
-	$first, q{
-	CREATE ROLE app LOGIN;
-	CREATE TABLE accounts (id serial PRIMARY KEY, balance int);
-	INSERT INTO accounts (balance) SELECT generate_series(1, 5000);
-	ALTER TABLE accounts OWNER TO app;
-	GRANT CREATE ON DATABASE postgres TO app;
-	GRANT ALL ON SCHEMA public TO app});
-my ($status, $out, $err) = PaxosKV::Ctl->new($old, $first, grep { $_ != $first } $old->ids)->run('replicate', 'public');
-is($status, 0, 'a schema with rows is replicated') or diag($err);
-$old->wait_for('the second base backup', sub { files('pxb') == 2 });
 write_rounds();
 wait_until_archived();
 
 $archiver->{handle}->signal('KILL');
 $archiver->{handle}->finish;
 is(scalar files('partial'), 1, 'a killed archiver leaves a partial file');
-$old->as_app(q{ALTER TABLE accounts ADD COLUMN note text DEFAULT 'none'; CREATE INDEX ON accounts (balance)});
 write_rounds();
-$archiver = PaxosKV::Ctl->new($old, $old->secondaries)->start('archive', $directory);
+my $lost = $old->wait_for_leader;
+$archiver = PaxosKV::Ctl->new($old, grep { $_ != $lost } $old->ids)->start('archive', $directory);
 wait_until_archived();
 
-my $lost = $old->primary;
 $old->kill($lost);
-$old->primary(not => $lost);
+$old->wait_for_leader(not => $lost);
 write_rounds();
 $old->start($lost);
 $old->wait_until_formed;
-$old->as_app('CREATE TABLE bulk AS SELECT i, md5(i::text) FROM generate_series(1, 50000) AS i');
-my $discarded = q{INSERT INTO bulk SELECT -i, md5(i::text) FROM generate_series(1, 50000) AS i};
-$old->as_app("BEGIN; $discarded; ROLLBACK; BEGIN; SAVEPOINT s; $discarded; ROLLBACK TO s; INSERT INTO bulk VALUES (-1, 'kept'); COMMIT");
-$old->as_app('CREATE SCHEMA late; CREATE TABLE late.t ()');
-$old->as_app('CREATE TABLE parted (id int) PARTITION BY LIST (id); CREATE TABLE leaf PARTITION OF parted DEFAULT; INSERT INTO parted VALUES (7)');
+$old->query(1, q{SELECT paxos_batch(array_agg(i::text), array_agg(md5(i::text)), 'bulk') FROM generate_series(1, 10000) AS i});
 my $before_mistake = write_round();
-my $last_id = $old->as_app('SELECT max(id) FROM accounts');
-my $time = $old->query($old->primary, q{SELECT clock_timestamp()});
-$old->as_app('DELETE FROM accounts');
+my $time = $old->query(1, q{SELECT clock_timestamp()});
+my $mistake = $old->query(1, q{SELECT paxos_delete_prefix('0/2', 'accounts'); SELECT paxos_sync()}) =~ s/.*\n//r;
 wait_until_archived();
-my $contents = $old->contents($old->primary);
+my $all_keys = q{SELECT paxos_sync() > 0; SELECT * FROM paxoskv.kv WHERE partition NOT LIKE 'paxoskv:%' ORDER BY partition, key};
+my $contents = $old->query(1, $all_keys);
 is($old->query(1, 'SELECT name, last_backup_at IS NOT NULL FROM paxoskv.archives'), 'default|t', 'the view lists the archive');
 
 sub search { return ($ctl->run('log', '-At', '--archive', $directory, @_))[1]; }
 
-my @deletion = split /\|/, search('--table', 'accounts', '--row', $last_id, $before_mistake->{revision});
-is("@deletion[ 3 .. 6 ]", "app delete public.accounts ($last_id)", 'the archive tells who deleted a row');
-cmp_ok($deletion[0], '>', $before_mistake->{revision}, '... and at which revision');
-like(search('--table', 'public.bulk', '--row', 49999), qr/\|ddl\|.*\|insert\|public.bulk\|\|\(49999,\w{32}\)\n\z/s,
-	'... also within a large, compressed transaction');
-my ($loaded) = search('--table', 'public.bulk') =~ /^(\d+)\|/;
-like(search('--table', 'public.bulk', '--prefix', '1,', $loaded), qr/^$loaded\|.*\|insert\|/m, '... all of whose rows have the revision of its COMMIT');
-is(join(' ', search('--table', 'public.bulk', '--prefix', '-1,') =~ /\(-1,(\w+)\)/g), 'kept', '... but not if that was rolled back');
-like(search('--table', 'parted'), qr/\|insert\|public.leaf\|\|\(7\)/, '... or in a partition');
+like(search('--partition', 'accounts', $before_mistake->{revision} + 1), qr/\A$mistake\|.*\|delete\w*\|accounts\|0\/2\|.*\n\z/,
+	'the archive tells at which revision keys were deleted');
+like(search('--partition', 'bulk', '--prefix', 9999), qr/\|put\|bulk\|9999\|\w{32}\n\z/, '... and finds a key within a large batch');
 is(scalar(() = search('--prefix', 'rou') =~ /\|put\|default\|round\|/g), scalar @points, '... and who wrote a key');
 
 $archiver->{handle}->signal('TERM');
-($status, $out, $err) = PaxosKV::Ctl::finish($archiver);
+my ($status, undef, $err) = PaxosKV::Ctl::finish($archiver);
 is($status . files('partial'), '00', 'SIGTERM finishes the current file') or diag($err);
-unlike($err, qr/read-only/, 'the archiver can report through a secondary');
-is(scalar files('pxb'), 2, 'neither the restart nor the failover needed a base backup') or diag($err);
+is(scalar files('pxb'), 1, 'neither the restart nor the failover needed a base backup') or diag($err);
 is(($ctl->run('drop-archive', 'default'))[0], 0, 'drop-archive');
 is(($ctl->run('drop-archive', 'default'))[0], 1, '... of one that does not exist');
 $old->stop($_) for $old->ids;
@@ -150,30 +127,25 @@ unlink $torn or die $!;
 sub restore
 {
 	my ($nodes, @target) = @_;
-	my $new = PaxosKV::Primary->new(nodes => $nodes, replicate => 0, $nodes > 1 ? (conf => "paxoskv.cluster_name = '$old->{name}'\n") : ());
+	my $new = PaxosKV::Cluster->new(nodes => $nodes, $nodes > 1 ? (conf => "paxoskv.cluster_name = '$old->{name}'\n") : ());
 	my @result = PaxosKV::Ctl->new($new)->run('restore', $directory, @target);
 	die "restore @target failed: $result[2]" if $result[0] != 0;
 	$new->wait_until_formed;
 	return ($new, $result[1]);
 }
 
-# Fails after the base backup has been committed, because a local table is in the way of one that the log creates.
+# A failed restore is canceled after a crash.
 {
-	my $new = PaxosKV::Primary->new(nodes => 1, replicate => 0);
+	my $new = PaxosKV::Cluster->new(nodes => 1);
 	my $new_ctl = PaxosKV::Ctl->new($new);
-	$new->query(1, 'CREATE ROLE app SUPERUSER LOGIN');
-	like(join(' ', $new_ctl->run('restore', '-U', 'app', $directory)), qr/^[23] .*as role "app".*another superuser/s,
-		'a restore does not demote the role that runs it');
-	$new->expect(1, 'stall', like => qr/"late" is replicated/);
-	$new->query(1, 'CREATE SCHEMA late; CREATE TABLE late.t ()');
 	$new->query(1, q{SELECT paxos_archive_report('own', 0, NULL)});
-	like(join(' ', $new_ctl->run('restore', $directory)), qr/^[23] .*"(late|t)"/s, 'the replay of the log fails');
+	my $base = slurp_file((files('pxb'))[0]);
+	like(join(' ', $new_ctl->run_with(substr($base, 0, -10), 'restore', '-')), qr/^2 .*truncated/s, 'a restore fails');
 	$new->kill(1);
 	$new->start(1);
-	like($new->try(1, 'TABLE accounts')->{err}, qr/restor/, '... and its rows stay unreadable after a crash');
 	$new->wait_for('the closed cluster', sub { $new->try(1, 'SELECT paxos_sync()')->{err} =~ /waiting for a backup/ });
 	is(($new_ctl->run('restore', '--cancel'))[0], 0, '--cancel');
-	is($new->query(1, q{SELECT to_regclass('public.accounts') IS NULL}), 't', '... removes them');
+	is($new->get(1, 'first'), '', '... leaves no restored key');
 	is($new->query(1, 'SELECT name FROM paxoskv.archives'), 'own', "... and keeps the new cluster's declarations");
 	$new->stop(1);
 }
@@ -182,7 +154,7 @@ for my $point ((shuffle @points)[ 0 .. $restores - 1 ])
 {
 	my ($new, $said) = restore(1, '--to-revision', $point->{revision});
 	is($said, "restored revision $point->{revision}, state hash $point->{hash}\n", "the state hash of revision $point->{revision}");
-	is($new->query($new->primary, $summary), $point->{summary}, '... and its rows');
+	is($new->query(1, $summary), $point->{summary}, '... and its keys');
 	$new->stop(1);
 	$new->node(1)->clean_node;
 }
@@ -192,14 +164,11 @@ my $n_files = () = glob "$directory/*";
 like(join(' ', PaxosKV::Ctl->new($new)->run('archive', $directory, '--retain', '1s')), qr/^2 .*another cluster/s,
 	"a drill's cluster, with a name of its own, cannot take over the archive");
 is(scalar(() = glob "$directory/*"), $n_files, '... or expire its files');
-is($new->query($new->primary, $summary), $before_mistake->{summary}, '--to-time returns to the moment before the mistake');
+is($new->query(1, $summary), $before_mistake->{summary}, '--to-time returns to the moment before the mistake');
 $new->stop(1);
 
 ($new) = restore(3);
-$new->is_same_everywhere('after restoring the whole archive');
-s/^SELECT pg_catalog.setval.*//mg for $contents, my $restored = $new->contents($new->primary);
-is(PaxosKV::Primary::first_difference($restored, $contents), '', '... with the objects, rows, roles and grants of the old cluster');
-cmp_ok($new->as_app('INSERT INTO accounts (balance) VALUES (1) RETURNING id'), '>', 5000 + 50 * @points, 'the sequence continues');
+is(PaxosKV::Cluster::first_difference($new->query($_, $all_keys), $contents), '', "node $_ has the keys of the whole archive") for $new->ids;
 
 # The restored cluster takes over the directory, and expires what is too old.
 $archiver = PaxosKV::Ctl->new($new)->start('archive', $directory, '--backup-every', '1s', '--retain', '1 second');

@@ -1,4 +1,4 @@
-# "paxosctl backup" and "paxosctl restore" with keys, leases, request IDs and tables of the multi-writer mode.
+# "paxosctl backup" and "paxosctl restore" with keys, leases and request IDs.
 use strict;
 use warnings;
 
@@ -23,10 +23,6 @@ sub write_file
 
 $old->query(
 	1, q{
-	SET paxoskv.replicate_definitions = on;
-	CREATE TABLE replicated.orders (id serial PRIMARY KEY, note text, price float8);
-	INSERT INTO replicated.orders (note, price) SELECT md5(i::text), i / 7.0 FROM generate_series(1, 3000) AS i;
-	ALTER TABLE replicated.orders ADD COLUMN state text DEFAULT 'new';
 	SELECT paxos_put('key' || i, repeat(md5(i::text), 10)) FROM generate_series(1, 300) AS i;
 	SELECT paxos_put('large', (SELECT string_agg(md5(i::text), '') FROM generate_series(1, 90000) AS i));
 	SELECT paxos_lease_put(paxos_lease('1 h'), 'leased', 'here')});
@@ -37,8 +33,7 @@ my $hash = $old->wait_until_equal;
 my $data = q{
 	SELECT paxos_sync() > 0;
 	SELECT md5(string_agg((key, value, revision, create_revision, written_at)::text, '' ORDER BY key)), count(*)
-	FROM paxoskv.kv WHERE partition = 'default' AND key <> 'leased';
-	SELECT md5(string_agg(o::text, '' ORDER BY id)), count(*) FROM replicated.orders AS o};
+	FROM paxoskv.kv WHERE partition = 'default' AND key <> 'leased'};
 my $expected = $old->query(1, $data);
 
 # ---------------------------------------------------------------- taking one
@@ -50,7 +45,7 @@ is_deeply([ slurp_dir($directory) ], [ grep { /^\./ } slurp_dir($directory) ], '
 is($status, 0, 'a role with REPLICATION can') or diag($err);
 is((stat $file)[2] & oct(777), oct(600), '... and only the owner can read the file');
 like(($ctl->run('backup', '--verify', $file))[1], qr/state hash \Q$hash\E$/, "--verify finds the cluster's state hash");
-like(($ctl->run('backup', '--list', '-At', $file))[1], qr/^keys\|303$ .* ^table\|replicated.orders$/msx, '--list');
+like(($ctl->run('backup', '--list', '-At', $file))[1], qr/^keys\|303$/m, '--list');
 IPC::Run::run([ $ctl->command('backup', '-') ], '>', '/dev/full', '2>', \$err);
 like($err, qr/could not write to standard output: No space/, 'a full disk is reported');
 my $cursors = join ';', map { "DECLARE c$_ CURSOR FOR SELECT length(paxos_backup()); FETCH c$_" } 1 .. 3;
@@ -62,10 +57,11 @@ $old->query(
 	FROM generate_series(1, 5) AS i});
 open my $pipe, '-|:raw', $ctl->command('-q', 'backup', '-') or die "paxosctl: $!";
 read $pipe, my $start, 100;
-$old->query(2, q{SELECT paxos_define('CREATE TABLE meanwhile (id serial PRIMARY KEY)')});
+my $keys = $old->query(2, q{SELECT count(*) FROM paxoskv.kv WHERE partition NOT LIKE 'paxoskv:%'});
+$old->put(2, 'meanwhile', 'x');
 write_file("$directory/slow", $start . do { local $/ = undef; <$pipe> });
-ok(close $pipe, 'CREATE TABLE does not fail a running backup');
-like(($ctl->run('backup', '--list', '-At', "$directory/slow"))[1], qr/_bytes\|0\ntable\|replicated.orders\n\z/, '... and is not in it');
+ok(close $pipe, 'a write does not fail a running backup');
+like(($ctl->run('backup', '--list', '-At', "$directory/slow"))[1], qr/^keys\|$keys$/m, '... and is not in it');
 
 my $postmaster = (split /\n/, slurp_file($old->node(2)->data_dir . '/postmaster.pid'))[0];
 kill 'STOP', $postmaster;
@@ -141,11 +137,10 @@ $new->wait_for('the closed cluster', sub { $new->try(3, 'SELECT paxos_sync()')->
 like("$status $out", qr/^0 restored revision \d+, state hash \Q$hash\E$/, 'it can be repeated after a crash of all nodes')
   or diag($err);
 $new->wait_until_formed;
-is($new->query($_, $data), $expected, "node $_ has the keys, revisions, times and rows") for $new->ids;
+is($new->query($_, $data), $expected, "node $_ has the keys, revisions and times") for $new->ids;
 is($new->get(1, 'leased'), '', 'leases have ended');
 is($new->query(2, $once), $first_answer, 'request IDs are remembered');
 cmp_ok($new->put(1, 'fresh', 'x'), '>', $last_revision + 1e12, 'revisions continue far above those of the old cluster');
-cmp_ok($new->query(2, q{INSERT INTO replicated.orders (note) VALUES ('next') RETURNING id}), '>', 3000, 'so does the sequence');
 $new->kill(3);
 $new->wait_for_leader(not => 3);
 $new->put(1, 'without', 'node 3');

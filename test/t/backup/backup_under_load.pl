@@ -1,12 +1,12 @@
 # Backups and an archive of a cluster whose clients keep writing through faults.  Whatever is reported as done must restore to a
-# state that the cluster had.  By default only the primary is killed; PAXOSKV_TEST_ROUNDS runs every fault that many times.
+# state that the cluster had.  By default only the leader is killed; PAXOSKV_TEST_ROUNDS runs every fault that many times.
 use strict;
 use warnings;
 
 use List::Util qw(shuffle);
 use PaxosKV::Ctl;
 use PaxosKV::Ledger;
-use PaxosKV::Primary;
+use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(time);
@@ -18,14 +18,14 @@ note "PAXOSKV_TEST_SEED=$seed";
 
 my $directory = PostgreSQL::Test::Utils::tempdir();
 my $archive = "$directory/archive";
-my $old = PaxosKV::Primary->new(conf => "paxoskv.primary_timeout = '3s'\n");
+my $old = PaxosKV::Cluster->new;
 my $ledger = PaxosKV::Ledger->new($old);
 my $offline = PaxosKV::Ctl->new($old);
 my ($archiver, @backups);
 my $serial = 0;
 my $highest_id = 3;
 
-# Keys come first in a backup, and these do not fit into the buffers of a pipe.  An unread backup therefore stalls before the tables.
+# These keys do not fit into the buffers of a pipe, so an unread backup stalls.
 $old->query(1, q{SELECT paxos_put('ballast' || k, string_agg(md5(k || '/' || i), ''))
 	FROM generate_series(1, 40) AS k, generate_series(1, 4000) AS i GROUP BY k});
 
@@ -33,12 +33,11 @@ sub any_of { return $_[ rand @_ ]; }
 
 sub finish_under_load
 {
-	my ($run, $meanwhile) = @_;
+	my ($run) = @_;
 	my $handle = $run->{handle};
 	$ledger->run_until(
 		'paxosctl to exit',
 		sub {
-			$meanwhile->() if $meanwhile;
 			$handle->pump_nb if $handle->pumpable;
 			return !$handle->pumpable;
 		});
@@ -51,7 +50,7 @@ sub archived_revision { return ($offline->run('restore', '--dry-run', $archive))
 
 sub wait_until_archived
 {
-	my $revision = $old->put($old->primary, 'marker', 'x');
+	my $revision = $old->put(any_of($old->up_ids), 'marker', 'x');
 	$ledger->run_until("revision $revision in the archive", sub { $ledger->run(0.2); archived_revision() >= $revision });
 	return;
 }
@@ -97,8 +96,8 @@ sub start_stalled_backup
 
 sub finish_backup
 {
-	my ($backup, $name, $may_fail, $meanwhile) = @_;
-	my ($status, $out, $err) = finish_under_load(delete $backup->{run}, $meanwhile);
+	my ($backup, $name, $may_fail) = @_;
+	my ($status, $out, $err) = finish_under_load(delete $backup->{run});
 	append_to_file($backup->{file}, $out) if $out ne '';
 	my ($invalid, $verified) = $offline->run('backup', '--verify', $backup->{file});
 	note "$name: exit status $status: $err";
@@ -132,49 +131,21 @@ sub kill_node
 	return;
 }
 
-sub run_ddl
+# Neither rewrite may change what a backup contains.
+sub rewrite_store
 {
-	my ($schema) = @_;
-	my $n = ++$serial;
-	my $client = $old->patient_client($old->primary);
-	$client->ask('SET paxoskv.replicate_definitions = on');
-	for my $statement (
-		"CREATE TABLE $schema.t$n (id int PRIMARY KEY)",
-		"ALTER TABLE $schema.transfers ADD COLUMN c$n int DEFAULT $n",
-		"CREATE INDEX i$n ON $schema.transfers (amount)",
-		"DROP TABLE $schema.t$n")
+	for my $id ($old->ids)
 	{
-		my $backup = start_backup(any_of($old->ids));
+		my $client = $old->patient_client($id);
+		my $backup = start_backup($id);
 		my $answer;
 		$ledger->run(rand 0.1);
-		$client->send($statement);
-		$ledger->run_until($statement, sub { $answer = $client->await(0) });
-		is($answer->{state}, '00000', $statement) or diag(@{ $answer->{rows} });
-		finish_backup($backup, "a backup during $statement");
+		$client->send(any_of('VACUUM FULL paxoskv.kv', 'REINDEX TABLE paxoskv.kv'));
+		finish_backup($backup, "a backup from node $id while its table is rewritten");
+		$ledger->run_until('the rewrite', sub { $answer = $client->await(0) });
+		is($answer->{state}, '00000', '... which succeeds') or diag(@{ $answer->{rows} });
 	}
 	return;
-}
-
-# None of these is safe for an older MVCC snapshot, and all of them keep the ledger's rows.
-my @rewrites = (
-	'CREATE TABLE copy (LIKE transfers INCLUDING ALL); INSERT INTO copy TABLE transfers; DROP TABLE transfers; '
-	  . 'ALTER TABLE copy RENAME TO transfers',
-	'CREATE TABLE copy AS TABLE transfers; TRUNCATE transfers; INSERT INTO transfers TABLE copy; DROP TABLE copy',
-	'ALTER TABLE accounts ALTER balance TYPE bigint USING balance + 0');
-
-sub rewrite_tables
-{
-	my $client = $old->patient_client($old->primary);
-	my %states;
-	my $rewrite = sub {
-		$client->send("DO \$\$ BEGIN LOCK accounts, transfers; @{[ any_of(@rewrites) ]}; END \$\$") if !$client->is_waiting;
-		my $answer = $client->await(0) or return;
-		$states{ $answer->{state} }++;
-	};
-	finish_backup(start_backup($_), "a backup from node $_ while tables are rewritten", undef, $rewrite)
-	  for $old->ids;
-	$ledger->run_until('a successful rewrite', sub { $rewrite->(); $states{'00000'} && !$client->is_waiting });
-	return is(join(' ', keys %states), '00000', 'the rewrites succeed');
 }
 
 sub change_members
@@ -199,18 +170,12 @@ sub replace_node
 	return wait_until_archived();
 }
 
-my $kill_primary = sub { kill_node($old->primary, 'the primary') };
-my @faults = (
-	$kill_primary,
-	sub { kill_node($old->wait_for_leader, 'the leader') },
-	sub { kill_node(any_of($old->secondaries), 'a secondary') },
-	sub { run_ddl('public') },
-	sub { run_ddl('replicated') },
-	\&rewrite_tables,
-	\&replace_node);
+my $kill_leader = sub { kill_node($old->wait_for_leader, 'the leader') };
+my $kill_follower = sub { my $leader = $old->wait_for_leader; kill_node(any_of(grep { $_ != $leader } $old->ids), 'a follower') };
+my @faults = ($kill_leader, $kill_follower, \&rewrite_store, \&replace_node);
 
 start_archiver(1);
-for my $fault ($rounds ? map { shuffle @faults } 1 .. $rounds : $kill_primary)
+for my $fault ($rounds ? map { shuffle @faults } 1 .. $rounds : $kill_leader)
 {
 	$ledger->make_progress;
 	$fault->();
@@ -218,7 +183,7 @@ for my $fault ($rounds ? map { shuffle @faults } 1 .. $rounds : $kill_primary)
 
 # ---------------------------------------------------------------- restores
 
-sub new_cluster { return PaxosKV::Primary->new(nodes => 1, replicate => 0); }
+sub new_cluster { return PaxosKV::Cluster->new(nodes => 1); }
 
 sub check_restored
 {
@@ -238,7 +203,7 @@ sub has_socket { my ($run) = @_; return grep { (readlink($_) // '') =~ /^socket:
 # A restore reads the directory before it connects, and the log again afterwards.  The partial file is renamed in between.
 my $new = new_cluster();
 my $new_ctl = PaxosKV::Ctl->new($new);
-restart_archiver($old->primary);
+restart_archiver($old->wait_for_leader);
 $ledger->make_progress;
 my $archived_by = time;
 wait_until_archived();

@@ -1,9 +1,9 @@
-# A restore refuses a cluster that differs from the backup's in a way that matters, before it changes anything.
+# A backup of keys does not depend on the locale of its database, or on the schema of the extension.
 use strict;
 use warnings;
 
 use PaxosKV::Ctl;
-use PaxosKV::Primary;
+use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -13,23 +13,20 @@ my @icu = (node_init => { 1 => [ '--locale=C.utf8', '--locale-provider=icu', '--
 
 sub ctl { my ($cluster, @arguments) = @_; return join ' ', PaxosKV::Ctl->new($cluster)->run(@arguments); }
 
-# These bounds are in order only for ICU.
-my $old = PaxosKV::Primary->new(nodes => 1, @icu);
-$old->as_app(q{CREATE TABLE names (a text) PARTITION BY RANGE (a); CREATE TABLE most PARTITION OF names FOR VALUES FROM ('a') TO ('Z')});
-$old->query(1, 'CREATE EXTENSION seg; DROP EXTENSION seg');
+my $old = PaxosKV::Cluster->new(nodes => 1, @icu);
+my $keys = q{SELECT string_agg(key, ' ') FROM paxos_prefix('')};
+$old->put(1, $_, 'x') for qw(a Z);
 like(ctl($old, 'backup', $file), qr/^0 /, 'a backup of a database with an ICU collation');
-unlike(ctl($old, 'backup', '--list', '-At', $file), qr/extension/, '... does not need a dropped extension');
-like(ctl($old, 'restore', $file, '--prefix', 'k'), qr/^0 /, '... and is restored into a temporary server with that collation');
+like(ctl($old, 'restore', $file, '--prefix', 'k'), qr/^0 /, '... is restored into a temporary server');
+my $expected = $old->query(1, $keys);
 $old->stop(1);
 
-my $new = PaxosKV::Primary->new(nodes => 1, replicate => 0);
-like(ctl($new, 'restore', $file), qr/^2 .*different locale/s, 'another collation is refused');
-ok($new->try(1, 'SELECT paxos_sync()')->{ok}, '... and the cluster stays open');
-$new->stop(1);
+is(PaxosKV::Cluster->restored($file)->query(1, $keys), $expected, '... and into a database with another collation');
 
-$new = PaxosKV::Cluster->new(nodes => 1, start => 0, @icu);
+my $new = PaxosKV::Cluster->new(nodes => 1, start => 0, @icu);
 $new->start(1);
 $new->query(1, 'CREATE SCHEMA other; CREATE EXTENSION paxoskv SCHEMA other');
-like(ctl($new, 'restore', $file), qr/^2 .*needs extension "paxoskv" in schema "public"/s, 'so is paxoskv in another schema');
+like(ctl($new, 'restore', $file), qr/^0 /, '... and into one that has paxoskv in another schema');
+is($new->query(1, "SET search_path = other; $keys"), $expected, '... with its keys');
 
 done_testing();

@@ -154,7 +154,7 @@ cmp_ok(scalar @commands, '>', 20, 'help lists the commands');
 like($help, qr/^Backups \(not for physical mode\):\n  backup .*\n  restore /m, '... in groups');
 my $for_physical_mode = $help =~ s/^.*\(not for physical mode\):\n(?:.+\n)+//mgr;
 like($for_physical_mode, qr/^  transfer-primary /m, '... which offer the switchover for physical mode');
-unlike($for_physical_mode, qr/^  (?:transfer-leader|write-quorum|verify|resync|backup|restore|archive|shards|ranges|replicate) /m,
+unlike($for_physical_mode, qr/^  (?:transfer-leader|write-quorum|verify|resync|backup|restore|archive|shards|ranges) /m,
 	'... and nothing that it refuses');
 like(($ctl->run('help', 'verify'))[1], qr/^verify: .*\(not for physical mode\)$/m, "a command's own help says so too");
 my %options = map { $_ => 1 } $help =~ /--([a-z-]+)/g;

@@ -1,4 +1,4 @@
-# "init", "join" and "replicate --role" turn a server with an application's database into a cluster.
+# "init" and "join" turn a server with an application's database into a cluster.
 
 use strict;
 use warnings;
@@ -8,8 +8,6 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $database = q{it's a "sh@p" #1\\};
-my $role = q{o'b@r "x"};
-my $url;
 my $cluster = PaxosKV::Setup->new;
 my @patient = ("paxoskv.commit_timeout = '60s'", "paxoskv.primary_timeout = '20s'");
 $cluster->plain_server($_, @patient, 'max_worker_processes = 10', 'log_statement = all') for 1 .. 3;
@@ -17,20 +15,12 @@ $cluster->node($_)->append_conf('pg_hba.conf', "host all all 192.0.2.0/24 ident\
 $cluster->node(1)->append_conf('postgresql.conf', "default_transaction_isolation = serializable\napp.key = 'hidden'");
 
 sub in_database { my ($id, $sql) = @_; return $cluster->node($id)->safe_psql($database, "SET ROLE NONE; $sql"); }
-sub replicate { my (@options) = @_; return $cluster->ctl(1, '-d', $database, 'replicate', '--role', @options); }
 
 $cluster->node(1)->safe_psql('postgres', 'CREATE DATABASE "' . $database =~ s/"/""/gr . '"');
 in_database(1, <<'SQL');
 ALTER SYSTEM SET shared_preload_libraries = 'auto_explain';
-SET allow_in_place_tablespaces = on;
 CREATE ROLE billing LOGIN PASSWORD 'old';
-CREATE TABLESPACE fast OWNER billing LOCATION '';
-CREATE SCHEMA AUTHORIZATION billing CREATE TABLE invoices (n int) TABLESPACE fast CREATE INDEX numbers ON invoices (n) TABLESPACE fast;
-CREATE EXTENSION btree_gist;
-CREATE TABLE billing.periods (n int, EXCLUDE USING gist (n WITH =) USING INDEX TABLESPACE fast);
-CREATE UNLOGGED TABLE billing.cache ();
-INSERT INTO billing.invoices SELECT generate_series(1, 1000);
-SELECT lo_create(1);
+CREATE SCHEMA AUTHORIZATION billing CREATE TABLE invoices (n int);
 -- The database's owner could leave these for the commands' sessions.
 CREATE FUNCTION paxos_sync(int) RETURNS int RETURN 1;
 CREATE FUNCTION paxos_add_node(int, text) RETURNS int RETURN 1;
@@ -90,65 +80,15 @@ subtest 'join' => sub {
 		"a new join file has each member's own port");
 };
 
-subtest 'replicate' => sub {
-	like($cluster->ctl(2, '-d', $database, qw(replicate --role billing --yes), @$_), qr/^2 .*on node 1.*nothing was changed/s,
-		'a node that lacks the data is refused') for [], ['public'];
-	like(replicate('billing', '--yes'), qr/^2 .*billing\.cache.*"invoices" in a tablespace.*"numbers".*large objects.*4 obstacles/s,
-		'all obstacles are listed');
-	in_database(1, 'ALTER TABLE billing.invoices SET TABLESPACE pg_default; ALTER INDEX billing.numbers SET TABLESPACE pg_default; SELECT lo_unlink(1)');
-	like(replicate('billing', 'billing', '--dry-run'), qr/^2 .*periods_n_excl.*operator class/s, "... including what a constraint's index needs");
-	in_database(1, 'ALTER INDEX billing.periods_n_excl SET TABLESPACE pg_default');
-	in_database(1, "SET client_min_messages = error; CREATE SUBSCRIPTION feed CONNECTION '' PUBLICATION p WITH (connect = false, slot_name = NONE)");
-	like(replicate('billing', '--dry-run'), qr/^0 .*subscriptions.*: feed$/ms, 'subscriptions get a warning');
-	like(replicate('billing', '--dry-run'), qr/^0 .*: billing, public$/ms, '--dry-run names the schemas');
-	is(in_database(1, 'SELECT term IS NULL, (SELECT count(*) FROM paxoskv.schemas) FROM paxos_status()'), 't|0', '... and chooses no primary');
-	in_database(1, <<'SQL') if $cluster->node(1)->pg_version >= 17;
-ALTER ROLE CURRENT_USER SET transaction_timeout = '1h';
-CREATE FUNCTION has_no_timeout() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN ASSERT current_setting('transaction_timeout') = '0'; END$$;
-CREATE EVENT TRIGGER has_no_timeout ON ddl_command_end EXECUTE FUNCTION has_no_timeout();
-ALTER EVENT TRIGGER has_no_timeout ENABLE ALWAYS;
-SQL
-	# The adopted types have ordinary OIDs, which another server may have given to types of its own.
-	$cluster->expect([ 2, 3 ], 'difference', like => qr/could not give type public\.gbtreekey/);
-	like(replicate('billing', '--yes'), qr{^0 .*The cluster is healthy.*postgresql://billing\@}s, 'an existing role keeps its password');
-	is(in_database($_, 'SET paxoskv.read_consistency = local; SELECT count(*) FROM billing.invoices'), 1000, "server $_ has the rows by then") for 2, 3;
-	in_database(1, 'DROP EVENT TRIGGER IF EXISTS audit, has_no_timeout');
-
-	is($cluster->node(1)->psql($database, 'REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC; GRANT ALL ON ALL ROUTINES IN SCHEMA public TO billing'),
-		0, "the extension's functions do not break an ordinary role's grants");
-	is(in_database(1, 'SELECT count(*) FROM paxos_verify() WHERE agrees'), 3, '... nor their replay');
-
-	in_database(3, "SET paxoskv.new_objects = local; CREATE ROLE reports LOGIN PASSWORD 'old'");
-	like(replicate('reports', '--yes'), qr/^2 .*"reports" exists on node.*nothing was changed/s, "another node's local role is not overwritten");
-
-	in_database($_, 'SET paxoskv.new_objects = local; CREATE SCHEMA late CREATE TABLE t (); CREATE ROLE forgotten LOGIN') for 1, 2;
-	like(replicate('billing', 'late', '--yes'), qr/^2 .*another node: forgotten\n.*"late" has tables on node/s, "... nor are its tables, and other roles are pointed out");
-	in_database(2, 'SET paxoskv.new_objects = local; DROP TABLE late.t; CREATE EXTENSION pg_buffercache SCHEMA late');
-	like(replicate('billing', 'late', '--dry-run'), qr/^2 .*"late" has objects on node.*pg_buffercache/s, '... nor are its other objects');
-	in_database(2, 'SET paxoskv.new_objects = local; DROP EXTENSION pg_buffercache');
-	# The servers share their files, so only another name can make an extension unavailable.
-	in_database(1, "SET paxoskv.new_objects = local; CREATE EXTENSION tcn SCHEMA late; UPDATE pg_extension SET extname = 'rare' WHERE extname = 'tcn'");
-	like(replicate('billing', 'late', '--dry-run'), qr/^2 .*"rare" is not available on node/s, 'the other nodes need the extensions');
-	in_database(1, q{SELECT paxos_define('CREATE TABLE shared (n int PRIMARY KEY)')});
-	in_database(2, q{SET default_transaction_isolation = 'read committed'; SELECT paxos_sync()});
-	like(replicate('billing', 'replicated', '--dry-run'), qr/^0 /, 'multi-writer tables belong on every node');
-
-	($url) = replicate($role, '--yes') =~ m{\A0 .*^(postgresql://\S+)}ms;
-	is(scalar(() = $url =~ /127\.0\.0\.1:/g), 3, "a new role's connection string lists all nodes");
-	in_database(1, 'ALTER DATABASE :"DBNAME" RESET role');
-	$cluster->stop(1);
-	is(join('', run_command([ 'psql', '-XAtq', $url =~ s/timeout=2/timeout=60/r, '-c', 'CREATE TABLE t AS SELECT user', '-c', 'TABLE t' ])),
-		$role, '... and works after a failover');
-};
-
 subtest 'restore' => sub {
+	in_database(1, q{SELECT paxos_put('apple', 'green')});
+	$cluster->stop(1);
 	my $backup = PostgreSQL::Test::Utils::tempdir() . '/backup';
 	{
 		local @ENV{qw(PGSERVICEFILE PGSERVICE)} = ($cluster->join_file, 'paxoskv');
 		command_ok([ 'paxosctl', 'backup', '--fast', "$backup.first" ], 'the join file serves for a backup while the first node is down');
 	}
-	$cluster->wait_for('a primary', sub { grep { $cluster->node($_)->psql($database, "GRANT SELECT ON t TO paxoskv_dba; ALTER ROLE paxoskv_dba NOLOGIN VALID UNTIL 'epoch'") == 0 } 2, 3 });
-	like($cluster->ctl(2, '-d', $database, 'backup', '--fast', $backup), qr/^0 /, "a backup has the administrator's role");
+	like($cluster->ctl(2, '-d', $database, 'backup', '--fast', $backup), qr/^0 /, 'a member takes a backup');
 	my $new = PaxosKV::Setup->new;
 	$new->plain_server(1, @patient);
 	$new->set_up(1, 'init', '--yes');
@@ -160,19 +100,12 @@ subtest 'leave' => sub {
 	$cluster->start(1);
 	$cluster->wait_for('a healthy cluster', sub { $cluster->ctl(1, '-d', $database, 'health') =~ /^0 / });
 	like($cluster->ctl(2, 'leave', '--yes'), qr/^0 /, 'a node leaves');
-	like($cluster->ctl(3, 'leave', '--keep', '--yes'), qr/^2 .*multi-writer.*replicate replicated/s, 'no table is left unwritable');
-	# The servers have joined at the same time, so either may have become node 3.
-	like($cluster->ctl(3, '-d', $database, 'transfer-primary', $cluster->query(3, 'SHOW paxoskv.node_id')), qr/^0 /, '... once the server is the primary');
-	like($cluster->ctl(3, '-d', $database, 'replicate', 'replicated'), qr/^0 /, '... and the hint was followed');
 	like($cluster->ctl(3, 'leave', '--keep', '--yes'), qr/^0 /, 'another is kept');
 	like($cluster->ctl(1, 'leave', '--keep', '--yes'), qr/^2 .*has been removed/s, '... and no second one');
 	like($cluster->ctl(1, 'leave', '--yes'), qr/^0 /, '... so the third is closed');
-	is(join('', run_command([ 'psql', '-XAtq', $url, '-c', 'INSERT INTO t VALUES (user) RETURNING inet_server_port()' ])),
-		$cluster->node(3)->port, "the application's connection string leads to the kept server");
 	is($cluster->query(3, 'SHOW shared_preload_libraries'), 'auto_explain', "... which has only the user's library");
 	like($cluster->set_up(3, 'init', '--physical', '--yes'), qr/^0 /, '... and can go on in physical mode');
-	is(join('', run_command([ 'psql', '-XAtq', $url, '-c', 'INSERT INTO t VALUES (user)', '-c', 'SELECT count(*) FROM t' ])), 3, '... with its rows');
-	is(in_database(3, 'INSERT INTO replicated.shared VALUES (1) RETURNING n'), 1, '... and the former multi-writer table');
+	is(in_database(3, q{SELECT paxos_get('apple')}), 'green', '... with its keys');
 };
 
 done_testing();

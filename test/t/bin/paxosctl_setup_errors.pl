@@ -164,8 +164,7 @@ my $services = $files->write('services', "$text\n[billing]\nhost=elsewhere\n");
 like($cluster->ctl(2, 'join', $services, '-y') . slurp_file($services), qr/^0 .*\[billing\]/s, 'join keeps the other services of a join file');
 refuses('renewing with a certificate from another CA', 'cannot use certificate', 2, 'renew', tls('foreign', 'other'));
 
-like($cluster->ctl(1, 'replicate', '--role', 'app', '-y'), qr/^0 /, 'an empty database is replicated');
-$cluster->as_app('CREATE TABLE t AS SELECT 1');
+$cluster->put(1, 'apple', 'green');
 $cluster->stop(1);
 
 # By default, pg_upgradecluster restores a dump into a new server that has the old configuration.
@@ -192,13 +191,12 @@ like(slurp_file($files->file('new.join')), qr/^port=\d+,\d+,\d+$/m, '... with al
 refuses('a service file that includes a join file', 'is not a join file', 2, 'init', $files->write('services', "[billing]\n$text"));
 refuses("a lost member's address", 'adding --force', 1, 'join', $file, $cluster->address(1));
 like($cluster->set_up(1, 'join', '-y', '--force', tls('node')), qr/^0 .*This server is node 1.*healthy/s, '... is taken over with --force');
-$cluster->is_same_everywhere('after that');
+is($cluster->get(1, 'apple'), 'green', '... and gets the keys');
 
-$cluster->ctl(2, 'transfer-primary', 2);
 $cluster->query(2, 'SELECT paxos_remove_node(3)');
 $cluster->node(3)->poll_query_until('postgres', "SELECT role = 'removed' FROM paxos_status()") or die 'node 3 was not removed';
 refuses('a join file that would name a removed node', 'has been removed', 3, 'init', $file, $cluster->address(3));
-my $backup = $cluster->back_up;
+my $backup = $cluster->back_up(2);
 
 $cluster->stop(1);
 $cluster->plain_server(1, @patient);

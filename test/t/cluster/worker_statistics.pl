@@ -39,8 +39,8 @@ is($client->await($cluster->patience)->{state}, '00000', 'the put is applied');
 
 # ---------------------------------------------------------------- memory
 
-$cluster->query(1, "SELECT paxos_replicate('public')");
-my $keeper = $cluster->query(1, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
+$cluster->query(1, "SELECT paxos_lease('1 day')");
+my $keeper = $cluster->query(1, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv lease keeper'");
 ok($cluster->wait_for('a period without growth', sub {
 			my ($before) = $cluster->memory_in_use(1, $keeper);
 			sleep 2;

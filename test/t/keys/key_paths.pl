@@ -8,7 +8,6 @@ use warnings;
 use JSON::PP;
 use PaxosKV::KeyModel;
 use PaxosKV::Physical;
-use PaxosKV::Relay;
 use PaxosKV::Session;
 use PaxosKV::Shards;
 use Test::More;
@@ -130,18 +129,6 @@ $store->query('a', "SELECT paxos_split('m', 'across shards'); SELECT paxos_move_
 check_path('forwarded', $second, \&immediate_calls);
 check_path('across shards', $second, \&immediate_calls, split => 1);
 check_path('retried', $second, \&retried_calls, moves => 1);
-
-SKIP:
-{
-	skip 'the library lacks primary mode', 3 if $ENV{WITHOUT_ENGINES};
-	my $cluster = PaxosKV::Relay->new(nodes => 2, conf => $quiet);
-	$cluster->change('CREATE TABLE t (a int); GRANT paxoskv_writer, paxoskv_locker TO app');
-	check_path('deferred in primary mode', $cluster->node(1), sub { deferred_calls('INSERT INTO t VALUES (1)') });
-
-	local $ENV{PGUSER} = 'app';
-	check_path('relayed', $cluster->node(2), sub { immediate_calls(); deferred_calls(); });
-	is(try_sql('SHOW paxoskv.node_id')->{out}, 1, '... and that session did run on the primary');
-}
 
 my $physical = PaxosKV::Physical->new(nodes => 2, conf => $quiet);
 

@@ -1,5 +1,5 @@
-# paxoskv.in_transaction = join: writes to keys wait for their transaction's COMMIT and vanish with its ROLLBACK, beside
-# replicated rows and beside this server's own tables; what a crash leaves half done is settled by itself.
+# paxoskv.in_transaction = join: writes to keys wait for their transaction's COMMIT and vanish with its ROLLBACK, also beside
+# this server's own tables; what a crash leaves half done is settled by itself.
 
 use strict;
 use warnings;
@@ -58,16 +58,12 @@ for my $refusal ([ q{paxos_clear('default')}, 'a clear' ], [ q{paxos_put('a', 'b
 	$one->ask('ROLLBACK');
 }
 
-# ---------------------------------------------------------------- beside replicated rows
-
-$cluster->query(1, q{SELECT paxos_define('CREATE TABLE orders (id int PRIMARY KEY, item text)')});
-$cluster->wait_until_equal;
-all_ok($two, 'BEGIN', q{INSERT INTO replicated.orders VALUES (1, 'pear')}, q{SELECT paxos_put('newest', '1')}, 'COMMIT');
-$cluster->wait_until_equal;
-is($cluster->query(3, q{SELECT (SELECT revision FROM paxoskv.tables) = revision FROM paxos_get_row('newest')}), 't', 'one command has both');
-is($cluster->query(1, q{SELECT paxos_execute($$INSERT INTO replicated.orders SELECT 2, coalesce(paxos_put('newest', '2')::text, 'fig')$$) ->> 'rows'}),
-	1, 'paxos_execute() has keys in its command');
-is($cluster->get(2, 'newest'), '2', '... which are there');
+all_ok($one, 'BEGIN', q{SELECT paxos_lock('job', '1 h')}, 'COMMIT', 'BEGIN', q{SELECT paxos_put('done', 'yes'), paxos_unlock('job')});
+my $keeper_node = $cluster->wait_for_leader;
+$cluster->suspend_worker($keeper_node, 'lease keeper');
+all_ok($one, 'COMMIT');
+is($cluster->query(2, q{SELECT paxos_try_lock('job') IS NOT NULL, paxos_unlock('job')}), 't|t', 'a COMMIT that releases a lock does not leave that to the lease keeper');
+$cluster->resume($keeper_node);
 
 # ---------------------------------------------------------------- beside this server's own tables
 
@@ -85,16 +81,6 @@ $cluster->query(1, $_) for 'CREATE ROLE app LOGIN', 'GRANT ALL ON mine TO app', 
 all_ok($one, 'SET SESSION AUTHORIZATION caller', 'BEGIN', 'SET LOCAL ROLE app', 'INSERT INTO mine VALUES (4)', q{SELECT paxos_put('mine', '4')}, 'COMMIT',
 	'RESET SESSION AUTHORIZATION');
 is($cluster->query(1, 'SELECT count(*) FROM mine WHERE id = 4') . $cluster->get(2, 'mine'), '14', 'a role that ends with the transaction');
-
-# A definition needs the table that the transaction has read, and is in the log before its keys.
-all_ok($one, 'BEGIN', 'SELECT count(*) FROM replicated.orders', 'INSERT INTO mine VALUES (5)', q{SELECT paxos_put('mine', '5')});
-$cluster->query(2, q{SELECT paxos_define('ALTER TABLE orders ADD COLUMN amount int')});
-is($one->ask('COMMIT')->{state}, '00000', 'a table that the transaction has read is defined anew meanwhile');
-is($cluster->query(1, 'SELECT count(amount) FROM replicated.orders'), 0, '... also on its node');
-
-all_ok($one, 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'SELECT count(*) FROM replicated.orders', q{SELECT paxos_put('number', 'old')});
-$cluster->query(2, q{INSERT INTO replicated.orders VALUES (9, 'kiwi')});
-is($one->ask('COMMIT')->{state}, '40001', 'SERIALIZABLE: a key follows from rows that others have changed');
 
 $cluster->query(2, 'CREATE TABLE mine (id int PRIMARY KEY)');
 all_ok($two, 'BEGIN', 'INSERT INTO mine VALUES (1)', q{SELECT paxos_put('mine', '1')});

@@ -10,7 +10,7 @@ use Test::More;
 my $cluster = PaxosKV::Cluster->new(nodes => 1, conf => "max_prepared_transactions = 2\n");
 
 sub connection { return PaxosKV::Wire->new($cluster->node(1), @_); }
-sub is_written { return $cluster->query(1, "SELECT '$_[0]' IN (SELECT key FROM paxoskv.data UNION ALL TABLE replicated.written)") eq 't'; }
+sub is_written { return $cluster->query(1, "SELECT '$_[0]' IN (SELECT key FROM paxoskv.data)") eq 't'; }
 
 sub wait_until
 {
@@ -20,7 +20,6 @@ sub wait_until
 
 $cluster->put(1, 'first', 'write');
 $cluster->query(1, <<'SQL');
-SELECT paxos_define('CREATE TABLE written (key text PRIMARY KEY)');
 CREATE TABLE own (n bigint);
 CREATE TABLE gated (n bigint);
 CREATE FUNCTION gate() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END';
@@ -30,14 +29,12 @@ SQL
 subtest 'statement_timeout expires between apply and the session waking up' => sub {
 	my $join = 'SET paxoskv.in_transaction = join; BEGIN';
 	my %cases = (
-		'simple COMMIT' => [ "BEGIN; INSERT INTO replicated.written VALUES ('simple COMMIT')", query('COMMIT') ],
-		'extended COMMIT' => [ "BEGIN; INSERT INTO replicated.written VALUES ('extended COMMIT')", statement('COMMIT'), sync() ],
+		'simple COMMIT' => [ "$join; SELECT paxos_put('simple COMMIT', '')", query('COMMIT') ],
 		'joined key' => [ "$join; SELECT paxos_put('joined key', '')", statement('COMMIT'), sync() ],
 		'two phases' => [ "$join; INSERT INTO own VALUES (1); SELECT paxos_put('two phases', '')", statement('COMMIT'), sync() ],
 		'row limit' => [ '', statement("SELECT paxos_put('row limit', '')", rows => 1), sync() ],
 		'unlogged error' => [ 'SET log_min_messages = panic', statement("SELECT paxos_insert('unlogged error', '')", rows => 1), sync() ],
-		'INSERT' => [ '', statement("INSERT INTO replicated.written VALUES ('INSERT')"), sync() ],
-		'RETURNING' => [ '', statement("INSERT INTO replicated.written VALUES ('RETURNING') RETURNING *", rows => 1), sync() ]);
+		'no row limit' => [ '', statement("SELECT paxos_put('no row limit', '')"), sync() ]);
 	my %wire = map { $_ => connection() } keys %cases;
 	my $apply = $cluster->worker_pid(1, 'apply');
 	my $chosen = $cluster->status(1, 'chosen_slot');
@@ -80,7 +77,7 @@ for my $case (
 	[ 'at Sync', 'pg_cancel_backend', statement("INSERT INTO gated VALUES (paxos_put('a', ''))"), sync() ],
 	[ 'at the commit of a simple query', 'pg_cancel_backend', query("INSERT INTO gated VALUES (paxos_put('a', ''))") ],
 	[ 'later in the message', 'pg_cancel_backend', query("SELECT paxos_delete('a'); $wait") ],
-	[ 'later in the pipeline', 'pg_cancel_backend', statement("INSERT INTO replicated.written VALUES ('b')"), statement($wait), sync() ],
+	[ 'later in the pipeline', 'pg_cancel_backend', statement("SELECT paxos_put('b', '')"), statement($wait), sync() ],
 	[ 'in the statement', 'pg_terminate_backend', query("SELECT paxos_put('a', ''), pg_advisory_xact_lock(1)") ])
 {
 	my ($where, $function, @messages) = @$case;
@@ -97,7 +94,7 @@ is(connection(lock_timeout => '10ms')->ask(query("SELECT paxos_put('a', ''), pg_
 	is(interrupted($wire, 'pg_cancel_backend', execute(portal => 'p'), sync())->{state}, '40003', 'a portal that is resumed after Sync');
 	$wire->ask(query("ROLLBACK; SELECT paxos_put('a', '')"));
 	is(interrupted($wire, 'pg_cancel_backend', query($wait))->{state}, '57014', 'after the answer, a cancel is an ordinary one');
-	is($wire->ask(query("BEGIN; INSERT INTO replicated.written VALUES ('c'); COMMIT; SELECT 1 / 0"))->{state}, '22012',
+	is($wire->ask(query("BEGIN; SET LOCAL paxoskv.in_transaction = 'join'; SELECT paxos_put('c', ''); COMMIT; SELECT 1 / 0"))->{state}, '22012',
 		'the statement after COMMIT has its own error');
 	$cluster->query(1, 'SELECT pg_terminate_backend(' . $wire->pid . ')');
 	is($wire->await->{state}, '57P01', '... and so has the end of an idle session');

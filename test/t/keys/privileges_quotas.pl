@@ -1,4 +1,4 @@
-# Privileges on keys and quotas hold on every node: on one that lags, restarts or joins, in primary mode, and after a restore.
+# Privileges on keys and quotas hold on every node: on one that lags, restarts or joins, in a transaction, and after a restore.
 
 use strict;
 use warnings;
@@ -8,7 +8,7 @@ use PaxosKV::Ctl;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Cluster->new(nodes => 3, links => 1);
+my $cluster = PaxosKV::Cluster->new(nodes => 3, links => 1, conf => "max_prepared_transactions = 2\n");
 my $directory = PostgreSQL::Test::Utils::tempdir();
 my $roles = 'CREATE ROLE ann LOGIN IN ROLE paxoskv_writer; CREATE ROLE bob IN ROLE paxoskv_writer';
 $cluster->query($_, $roles) for $cluster->ids;
@@ -189,16 +189,11 @@ $reloaded->comes_to_show(1, q{SELECT string_agg(key, ' ') FROM paxoskv.kv WHERE 
 is(policy_on($reloaded, 1), $enforced, '... with its grants and quotas, and without the usage of those keys');
 $reloaded->stop(1);
 
-# ---------------------------------------------------------------- primary mode
+# ---------------------------------------------------------------- a transaction with rows and keys
 
-$cluster->query($leader, q{SELECT paxos_replicate('public')});
-$cluster->query($leader, 'CREATE ROLE app IN ROLE paxoskv_reader; GRANT paxoskv_writer TO app; CREATE TABLE orders (id int)');
-$cluster->query($lagging, 'SELECT paxos_sync()');
-is($cluster->query($lagging, q{SELECT pg_has_role('app', 'paxoskv_writer', 'USAGE'),
-		(SELECT string_agg(name, ' ') FROM paxoskv.replicated_objects WHERE kind = 'r')}),
-	't|app', 'membership in a predefined role is replicated, and its other members stay local');
+$cluster->query($leader, 'CREATE TABLE orders (id int)');
 is($cluster->answer($leader, q{BEGIN; SET LOCAL paxoskv.in_transaction = 'join'; INSERT INTO orders VALUES (1);
-		SELECT paxos_put('large', repeat('x', 2000), 'team'); COMMIT})->{state}, '53400', "the primary's COMMIT fails on a quota");
-is($cluster->query($leader, 'INSERT INTO orders VALUES (2); TABLE orders'), 2, '... without its rows, and the primary continues');
+		SELECT paxos_put('large', repeat('x', 2000), 'team'); COMMIT})->{state}, '53400', 'a COMMIT fails on a quota');
+is($cluster->query($leader, 'INSERT INTO orders VALUES (2); TABLE orders'), 2, '... without its rows');
 
 done_testing();

@@ -2,12 +2,12 @@
 use strict;
 use warnings;
 
-use PaxosKV::Primary;
+use PaxosKV::Cluster;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new;
-my $primary = $cluster->primary;
-my ($holder, $other) = $cluster->secondaries;
+my $cluster = PaxosKV::Cluster->new(default_reads => 1);
+my $leader = $cluster->wait_for_leader;
+my ($holder, $other) = grep { $_ != $leader } $cluster->ids;
 my $impatient = q{SET paxoskv.commit_timeout = '300ms';};
 my $lease_reads = q{SELECT coalesce(sum(calls), 0) FROM paxoskv.stat_calls WHERE kind = 'read_lease'};
 
@@ -31,7 +31,7 @@ sub under_lease
 
 sub await_lease { return $cluster->wait_for('a read under the lease', sub { under_lease(q{SELECT paxos_get('quiet')}) }); }
 
-$cluster->put($primary, $_, 'old') for 'quiet', 'busy';
+$cluster->put($leader, $_, 'old') for 'quiet', 'busy';
 $cluster->get($holder, 'quiet') for 1 .. 5;
 is($cluster->query($holder, $lease_reads), 0, 'read leases are off by default');
 
@@ -41,7 +41,7 @@ my $alone = $cluster->wait_for(
 	'a read without the other nodes',
 	sub {
 		await_lease();
-		my @workers = map { $cluster->worker_pid($_, 'consensus') } $primary, $other;
+		my @workers = map { $cluster->worker_pid($_, 'consensus') } $leader, $other;
 		kill 'STOP', @workers;
 		my $value = under_lease(q{SELECT paxos_get('quiet')});
 		kill 'CONT', @workers;
@@ -49,15 +49,15 @@ my $alone = $cluster->wait_for(
 	});
 is($alone, 'old', 'a lease read needs no other node');
 
-$cluster->as_app('CREATE TABLE t AS SELECT 1 AS n');
-is($cluster->wait_for('a query under the lease', sub { under_lease('SELECT n FROM t') }), 1, 'queries on a secondary use the lease');
+is($cluster->wait_for('a query under the lease', sub { under_lease(q{SELECT value FROM paxoskv.data WHERE key = 'quiet'}) }),
+	'old', 'plain queries use the lease');
 
 # ---------------------------------------------------------------- a holder that has heard of a write, but not applied it
 
 my $apply = $cluster->worker_pid($holder, 'apply');
 await_lease();
 kill 'STOP', $apply;
-$cluster->put($primary, 'busy', 'new');
+$cluster->put($leader, 'busy', 'new');
 is($cluster->try($holder, "$impatient SELECT paxos_get('busy')")->{state}, '53000', 'a read waits for a write to its key');
 is($cluster->try($holder, "$impatient SELECT * FROM paxos_prefix('q')")->{state}, '53000', 'a range read waits for all writes');
 kill 'CONT', $apply;
@@ -70,8 +70,8 @@ my $unaffected = $cluster->wait_for(
 	sub {
 		$cluster->query($holder, 'SELECT paxos_sync()');
 		kill 'STOP', $apply;
-		$cluster->put($primary, 'busy', 'newer');
-		$cluster->query($primary, q{SELECT paxos_put('first', 'key', 'fresh')});
+		$cluster->put($leader, 'busy', 'newer');
+		$cluster->query($leader, q{SELECT paxos_put('first', 'key', 'fresh')});
 		my $value = under_lease(q{SELECT paxos_get('quiet')});
 		$notices = $cluster->try($holder, "$impatient SELECT paxos_get('second', 'fresh')")->{err};
 		kill 'CONT', $apply;
@@ -85,7 +85,7 @@ unlike($notices, qr/no keys/, '... nor does it call a partition empty that it ha
 # A grant of 10 s is renewed every 2.5 s, so a write would have to wait for longer than this.
 await_lease();
 $cluster->stop($holder);
-ok($cluster->try($primary, q{SET paxoskv.commit_timeout = '7s'; SELECT paxos_put('busy', 'old')})->{ok},
+ok($cluster->try($leader, q{SET paxoskv.commit_timeout = '7s'; SELECT paxos_put('busy', 'old')})->{ok},
 	'a clean shutdown returns the lease');
 $cluster->node($holder)->append_conf('postgresql.auto.conf', "paxoskv.read_lease = '2s'");
 $cluster->start($holder);
@@ -94,7 +94,7 @@ await_lease();
 $cluster->get($holder, 'busy');
 my $consensus = $cluster->worker_pid($holder, 'consensus');
 kill 'STOP', $consensus;
-$cluster->put($primary, 'busy', 'unheard');
+$cluster->put($leader, 'busy', 'unheard');
 is($cluster->try($holder, "$impatient SELECT paxos_get('busy')")->{state},
 	'53000', 'a write that a holder cannot hear of is acknowledged only after its lease has ended');
 kill 'CONT', $consensus;

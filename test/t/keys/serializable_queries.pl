@@ -3,20 +3,16 @@
 use strict;
 use warnings;
 
-use PaxosKV::Primary;
+use PaxosKV::Cluster;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new(nodes => 2, conf => "paxoskv.in_transaction = join\nmax_prepared_transactions = 4\n");
-my ($primary, $secondary) = ($cluster->primary, $cluster->secondaries);
-$cluster->query($primary, "CREATE TABLE t (n int); SELECT paxos_define('CREATE TABLE t (id serial PRIMARY KEY, n int)')");
-$cluster->query($_, 'SELECT paxos_sync(); SET paxoskv.new_objects = local; CREATE SCHEMA own CREATE TABLE t (n int)') for $cluster->ids;
+my $cluster = PaxosKV::Cluster->new(nodes => 2, conf => "paxoskv.in_transaction = join\nmax_prepared_transactions = 4\n");
+$cluster->query($_, 'CREATE TABLE t (n int)') for $cluster->ids;
 
 my $query = 'SELECT count(*) FROM paxoskv.data';
 my $put = "SELECT paxos_put('k', 'x')";
-my %writes = (
-	(map { ("table $_.t" => ["INSERT INTO $_.t (n) VALUES (1)"]) } qw(own public replicated)),
-	'a deferred key' => [$put],
-	'two phases' => [ $put, 'INSERT INTO own.t VALUES (1)' ]);
+my $insert = 'INSERT INTO t VALUES (1)';
+my %writes = ('a table' => [$insert], 'a deferred key' => [$put], 'two phases' => [ $put, $insert ]);
 
 sub begin
 {
@@ -40,17 +36,14 @@ sub detects_changes
 	return;
 }
 
-detects_changes($primary, $_, @{ $writes{$_} }) for sort keys %writes;
+detects_changes(1, $_, @{ $writes{$_} }) for sort keys %writes;
 
-for my $schema (qw(own public replicated))
+for my $order ([ 0, 1 ], [ 1, 0 ])
 {
-	for my $order ([ 0, 1 ], [ 1, 0 ])
-	{
-		my @clients = (begin($primary, $query, @{ $writes{"table $schema.t"} }), begin($primary, "TABLE $schema.t", $put));
-		is(commit(@clients[@$order]), '00000 40001', "no write skew between keys and $schema.t, in order @$order");
-	}
-	is($cluster->try($primary, "SET default_transaction_isolation = serializable; INSERT INTO $schema.t (n) $query")->{err}, '', 'a single statement commits');
+	my @clients = (begin(1, $query, $insert), begin(1, 'TABLE t', $put));
+	is(commit(@clients[@$order]), '00000 40001', "no write skew between keys and a table, in order @$order");
 }
+is($cluster->try(1, "SET default_transaction_isolation = serializable; INSERT INTO t $query")->{err}, '', 'a single statement commits');
 
 my @outcomes;
 for (1 .. 10)
@@ -61,9 +54,9 @@ for (1 .. 10)
 }
 is_deeply(\@outcomes, [ ('00000 40001') x 10 ], 'of two simultaneous commits on different nodes, one fails');
 
-$cluster->node($secondary)->append_conf('postgresql.conf', 'paxoskv.watch_buffer = 0');
-$cluster->node($secondary)->restart;
+$cluster->node(2)->append_conf('postgresql.conf', 'paxoskv.watch_buffer = 0');
+$cluster->node(2)->restart;
 $cluster->wait_until_formed;
-detects_changes($secondary, 'without a watch buffer', @{ $writes{'table own.t'} });
+detects_changes(2, 'without a watch buffer', $insert);
 
 done_testing();

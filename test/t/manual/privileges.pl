@@ -34,8 +34,6 @@ is_deeply(\%documented, \%granted, 'docs/operating/privileges.md names every fun
 $cluster->query(1, <<'SQL');
 SELECT paxos_batch(array_agg('flags/' || i), array_agg(i::text)) FROM generate_series(1, 3000) AS i;
 SELECT paxos_batch(array_agg('hidden' || i), array_agg('hidden'::text), 'private') FROM generate_series(1, 100) AS i;
-SELECT paxos_define('CREATE TABLE notes (note text PRIMARY KEY)');
-INSERT INTO replicated.notes VALUES ('hidden note');
 ANALYZE paxoskv.kv;
 SQL
 my $spy = <<'SQL';
@@ -52,11 +50,6 @@ like(as(paxoskv_reader => q{EXPLAIN SELECT * FROM paxoskv.data WHERE key LIKE 'f
 	'a prefix search through the view uses the index');
 like(as(paxoskv_reader => q{EXPLAIN SELECT * FROM generate_series(1, 2) AS i JOIN paxoskv.data ON key = 'flags/' || i})->{out}, qr/Index Cond: .*key = /,
 	'... and so does a join');
-is(as(pg_monitor => 'SELECT name, rows, bytes > 0 FROM paxoskv.tables')->{out}, 'notes|1|t', 'pg_monitor can read paxoskv.tables');
-
-my $log = q{SELECT count(*), count(*) FILTER (WHERE concat(key, value) LIKE '%hidden note%') FROM paxos_log(max_rows => NULL) WHERE kind = 'row_insert'};
-is($cluster->query(1, $log), '1|1', 'the log shows a superuser the rows of replicated tables');
-is(as(paxoskv_admin => $log)->{out}, '1|0', '... and an operator only that there were some');
 
 # ---------------------------------------------------------------- giving up by name
 

@@ -19,7 +19,7 @@ sub text_of
 	return scalar <$handle>;
 }
 
-# The pages whose SQL runs here.  The other tests of this directory run the examples on tables, leases and recipes.
+# The pages whose SQL runs here.  The other tests of this directory run the examples on leases and recipes.
 my %document = map { $_ => text_of($_) } 'README.md',
   map { "docs/$_.md" } qw(getting-started/tour reference/keys reference/settings reference/sql
   using/clients using/keys using/retries using/watches);

@@ -4,11 +4,11 @@ use warnings;
 
 use Cwd qw(realpath);
 use PaxosKV::Ctl;
-use PaxosKV::Primary;
+use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new(nodes => 3, conf => "wal_level = replica\nmax_wal_senders = 10\n");
+my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "wal_level = replica\nmax_wal_senders = 10\n");
 my ($donor, $id) = $cluster->secondaries;
 my $primary = $cluster->primary;
 my $ctl = PaxosKV::Ctl->new($cluster, $donor);

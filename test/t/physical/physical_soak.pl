@@ -215,13 +215,13 @@ $cluster->comes_to_show($cluster->primary, "SELECT string_agg(key, ' ' ORDER BY 
 	'all keys with a TTL have expired');
 $primary = $cluster->settle;
 my ($tables, $keys) = (contents($primary), keys_and_history());
-is(PaxosKV::Primary::first_difference(contents($_), $tables), '', "node $_ equals the primary") for $cluster->standbys;
+is(PaxosKV::Cluster::first_difference(contents($_), $tables), '', "node $_ equals the primary") for $cluster->standbys;
 
 $repository->archive_all($cluster->node($primary));
 $cluster->kill($_) for 1 .. 3;
 $repository->restore($cluster->node(1));
 succeed($cluster->set_up(1, 'init', '--physical', '--yes'));
-is(PaxosKV::Primary::first_difference(contents(1) . keys_and_history(), $tables . $keys), '', 'a restore of the archive equals the cluster');
+is(PaxosKV::Cluster::first_difference(contents(1) . keys_and_history(), $tables . $keys), '', 'a restore of the archive equals the cluster');
 command_ok([ 'pg_amcheck', '--install-missing', '--heapallindexed', $cluster->node(1)->connstr('postgres') ], '... and is not corrupt');
 
 done_testing();

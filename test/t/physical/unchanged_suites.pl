@@ -1,7 +1,7 @@
 # PostgreSQL's own suites pass unchanged in physical mode: the regression suite through a standby's relay, and the isolation suite on
 # the primary.  Afterwards, the suite's database has the same dump after a failover, and on the former primary when that has rejoined.
 #
-# test/postgres-suites/run --physical downloads the suites and runs this file.
+# test/postgres-suites/run downloads the suites and runs this file.
 
 use strict;
 use warnings;
@@ -14,7 +14,7 @@ use PaxosKV::Physical;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-plan skip_all => 'test/postgres-suites/run --physical runs this test' if !$ENV{PAXOSKV_TEST_SUITES_PHYSICAL};
+plan skip_all => 'test/postgres-suites/run runs this test' if !$ENV{PAXOSKV_TEST_SUITES};
 
 my $source = $ENV{PAXOSKV_TEST_SUITES_DIRECTORY};
 my $programs = dirname(dirname(`pg_config --pgxs`)) . '/test';
@@ -102,7 +102,7 @@ create_role($cluster->node($cluster->primary));
 
 for my $suite (split ' ', $ENV{PAXOSKV_TEST_SUITES})
 {
-	my $database = ($suites{$suite} // die "suite \"$suite\" cannot run in physical mode")->{database};
+	my $database = ($suites{$suite} // die "there is no suite \"$suite\"")->{database};
 	my ($primary, $standby) = ($cluster->settle, $cluster->standbys);
 	my @failed = run_suite($cluster->node($suites{$suite}{is_relayed} ? $standby : $primary), $suite, $suite);
 	is(join(' ', differing_from_plain_server($suite, @failed)), '', "$suite: all tests have a plain server's output");

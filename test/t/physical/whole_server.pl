@@ -78,7 +78,7 @@ like((run_command([ 'pg_ctl', 'promote', '--no-wait', '-D', $standby_data ]))[1]
 like(readlink "$standby_data/promote", qr/transfer-primary/, '... on a link that has the hint');
 is($cluster->query($standby, 'SELECT pg_is_in_recovery()'), 't', '... and neither promotes');
 is($cluster->try($primary, "SELECT $_")->{state}, '0A000', "$_ is refused")
-  for "paxos_replicate('public')", "paxos_execute('SELECT 1')", 'paxos_set_write_quorum(1)', "paxos_add_shard('a', 'b:1')", 'paxos_verify()',
+  for 'paxos_set_write_quorum(1)', "paxos_add_shard('a', 'b:1')", 'paxos_verify()',
   "paxos_transfer_leader($standby)", '* FROM paxos_backup()';
 is($cluster->try($primary, "SET paxoskv.in_transaction = 'join'; BEGIN; INSERT INTO t VALUES (5); SELECT paxos_put('j', ''); COMMIT")->{state},
 	'0A000', 'so is a transaction that joins rows and keys');

@@ -5,14 +5,18 @@ use warnings;
 
 use IPC::Run;
 use PaxosKV::Node;
-use PaxosKV::Primary;
+use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new(nodes => 1);
+my $cluster = PaxosKV::Cluster->new(nodes => 1);
 my $directory = PostgreSQL::Test::Utils::tempdir();
-$cluster->query(1, 'ALTER DATABASE postgres OWNER TO app');
-$cluster->as_app(q{CREATE TABLE fruit (name text UNIQUE); INSERT INTO fruit VALUES ('pear')});
+
+sub try_as_app { my ($sql) = @_; return $cluster->try(1, "SET SESSION AUTHORIZATION app; $sql"); }
+sub as_app { my ($sql) = @_; return $cluster->query(1, "SET SESSION AUTHORIZATION app; $sql"); }
+
+$cluster->query(1, 'CREATE ROLE app LOGIN; ALTER DATABASE postgres OWNER TO app');
+as_app(q{CREATE TABLE fruit (name text UNIQUE); INSERT INTO fruit VALUES ('pear')});
 
 # Returns the output and the messages.
 sub dump_as
@@ -40,7 +44,7 @@ subtest 'pg_dump' => sub {
 	like((dump_as('app', '--inserts', '--exclude-schema=paxoskv'))[0], qr/VALUES \('pear'\)/, 'works with --inserts as the manual says');
 	like((dump_as('none'))[0], qr/^default\ttoken\thidden\t/m, "a superuser's dump has the keys");
 	like(join('', dump_as($_)), qr/\Afailed.*permission denied/s, "fails for $_, which a backup job might use") for qw(paxoskv_backup paxoskv_admin);
-	is($cluster->try_as_app($_)->{state}, '42501', "the owner still cannot run $_")
+	is(try_as_app($_)->{state}, '42501', "the owner still cannot run $_")
 	  for 'TABLE paxoskv.kv', 'COPY (SELECT key FROM paxoskv.kv) TO stdout', 'BEGIN; LOCK paxoskv.kv IN ACCESS SHARE MODE NOWAIT';
 };
 
@@ -50,9 +54,9 @@ subtest 'pg_dump by a role that uses keys' => sub {
 	$cluster->query(1, q{SELECT paxos_grant('app', 'read', partition => 'default', prefix => 'app/'), paxos_put('app/1', 'own')});
 	like(join('', dump_as('app', '--verbose')), qr/\A(?!.*(hidden|policy\/)).*^pear\n.*omits the keys/ms, '... and otherwise none');
 	like((dump_as('app', '--enable-row-security'))[0], qr/\A(?!.*(hidden|policy\/)).*^default\tapp\/1\town\t/ms, '... or on request its own');
-	$cluster->query(1, 'GRANT SELECT ON paxoskv.definitions, paxoskv.dumped_definitions TO app');
+	$cluster->query(1, 'GRANT SELECT ON paxoskv.dumped_definitions TO app');
 	like(join('', dump_as('app')), qr/\Afailed.*row-level security/s, 'fails if the role was set up to dump everything, but cannot');
-	$cluster->query(1, 'REVOKE SELECT ON paxoskv.definitions, paxoskv.dumped_definitions FROM app; REVOKE paxoskv_reader FROM app');
+	$cluster->query(1, 'REVOKE SELECT ON paxoskv.dumped_definitions FROM app; REVOKE paxoskv_reader FROM app');
 };
 
 subtest 'a restore without paxoskv' => sub {
@@ -71,15 +75,15 @@ subtest 'a restore without paxoskv' => sub {
 };
 
 subtest 'migrations' => sub {
-	my $renames = $cluster->as_app(
+	my $renames = as_app(
 		q{
 		SELECT format('ALTER TABLE %I RENAME CONSTRAINT %I TO %I;', relname, conname, 'old_' || conname)
 		FROM pg_constraint JOIN pg_class AS c ON c.oid = conrelid WHERE contype IN ('u', 'f', 'x') AND relname !~ '^pg_'});
-	is($cluster->try_as_app($renames)->{err}, '', 'can rename all unique, foreign key and exclusion constraints');
+	is(try_as_app($renames)->{err}, '', 'can rename all unique, foreign key and exclusion constraints');
 
-	like($cluster->try_as_app('DROP SCHEMA public CASCADE')->{err},
+	like(try_as_app('DROP SCHEMA public CASCADE')->{err},
 		qr/42501: cannot drop schema "public" because it contains extension "paxoskv".*DROP OWNED BY/s, 'are told why a schema stays');
-	$cluster->as_app('CREATE SCHEMA other CREATE TABLE t (); DROP OWNED BY CURRENT_USER; CREATE TABLE fruit (); CREATE SCHEMA other');
+	as_app('CREATE SCHEMA other CREATE TABLE t (); DROP OWNED BY CURRENT_USER; CREATE TABLE fruit (); CREATE SCHEMA other');
 	is($cluster->query(1, q{SELECT count(*), paxos_get('token') FROM fruit}), '0|hidden', '... and can follow the hint, which keeps the keys');
 };
 

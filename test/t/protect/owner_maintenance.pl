@@ -3,8 +3,8 @@
 use strict;
 use warnings;
 
+use PaxosKV::Cluster;
 use PaxosKV::Physical;
-use PaxosKV::Primary;
 use PaxosKV::Psql;
 use Test::More;
 
@@ -39,9 +39,10 @@ sub beside_reader
 
 sub files { return split ' ', $cluster->query(1, "SELECT pg_relation_filenode(unnest('{own_pkey, other_pkey, paxoskv.kv_key}'::regclass[]))"); }
 
-for my $mode (qw(Primary Physical))
+for my $mode (qw(Cluster Physical))
 {
 	$cluster = "PaxosKV::$mode"->new(nodes => 1);
+	$cluster->query(1, "CREATE ROLE app LOGIN; SELECT paxos_put('k', 'first')") if $mode eq 'Cluster';
 	$cluster->query(1, 'ALTER DATABASE postgres OWNER TO app; GRANT paxoskv_reader TO app; CREATE TABLE other (id int PRIMARY KEY)');
 	owner_session('CREATE TABLE own (id int PRIMARY KEY)', 'CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id)');
 	my $temporary = owner_session('CREATE TEMP TABLE mine (id int PRIMARY KEY)');
@@ -67,12 +68,6 @@ for my $mode (qw(Primary Physical))
 	$cluster->query(1, 'REVOKE paxoskv_reader FROM app');
 	ok(PostgreSQL::Test::Utils::run_log([ 'vacuumdb', '--quiet', $_, $cluster->node(1)->connstr('postgres') . ' user=app' ]), "vacuumdb $_ works")
 	  for '--analyze', '--full';
-	if ($mode eq 'Primary')
-	{
-		$cluster->query(1, "SELECT paxos_define('CREATE TABLE t (id int PRIMARY KEY)'); GRANT pg_read_all_data TO app");
-		is(beside_reader('replicated.t', 'VACUUM FULL replicated.t', 'INSERT INTO replicated.t VALUES (1)'),
-			'00000 57014', 'on any other table that apply needs, a statement that waits for its lock is canceled');
-	}
 	$cluster->stop(1);
 }
 

@@ -184,8 +184,6 @@ subtest 'revisions that are not slots' => sub {
 	$store->shard('a')->comes_to_show(1, "SELECT kind, revision > $revision FROM paxos_watch($revision, 'short', '1 s', 'p2')", 'delete|t', 'a lease expires');
 	is(on('a', "SELECT paxos_lock('job') > $revision; SELECT paxos_unlock('job')"), "t\nt", 'a lock');
 	is(on('a', "SELECT paxos_alter_node(1, zone => 'here', request_id => 'zone') > 0"), 't', 'a change of members') for 1 .. 2;
-	on('a', "SELECT paxos_define('CREATE TABLE replicated.t (i int PRIMARY KEY)')");
-	is(on('a', "SELECT (paxos_execute('INSERT INTO replicated.t VALUES (1)')->'revision')::bigint > $revision"), 't', 'a replicated table');
 	$store->shard('a')->stop(1);
 	$store->shard('a')->start(1);
 	is(on('a', "SELECT paxos_put('k', 'v') > $revision, bool_and(agrees) FROM paxos_verify()"), 't|t', 'a restart');

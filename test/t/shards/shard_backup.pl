@@ -160,7 +160,6 @@ like(
 	qr/^0\|restored the keys.*0 to insert, 1 to update, 2 to delete/s,
 	'a partition is restored into the running store');
 is(listing($store, 'docs'), 'changed=later kept=copied leased=x', '... from its owner, and to its new owners');
-like(run('a', 'restore', $moving, '--table', 't'), qr/^2\|\|.*--shard/s, 'a table needs its shard');
 
 # ---------------------------------------------------------------- refused and interrupted restores
 

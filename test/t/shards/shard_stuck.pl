@@ -150,8 +150,7 @@ subtest 'deferred writes' => sub {
 	on('a', "SELECT paxos_lease_put(paxos_lease('1 hour'), 'n', '100')");
 	$session->ask($_) for 'SET paxoskv.in_transaction = "join"', 'BEGIN', 'SAVEPOINT s', "SELECT paxos_increment('n', 1000)";
 	is($session->ask("SELECT count(paxoskv.lease_of('default', 'n'))")->{value}, 0, 'detach their key');
-	$session->ask(q{SELECT paxos_execute($$SELECT paxos_increment('n')$$)});
-	is(on('a', "SELECT paxos_get('n')"), 101, 'are invisible to paxos_execute()');
+	is(on('a', "SELECT paxos_increment('n')"), 101, 'are invisible to other sessions');
 	$session->ask($_) for 'ROLLBACK TO s', "SELECT paxos_put('m', '1')";
 	is($session->ask('COMMIT')->{state}, '40001', 'keep their checks after a rollback to a savepoint');
 

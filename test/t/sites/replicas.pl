@@ -34,7 +34,6 @@ is($cluster->query(1, 'SELECT * FROM paxoskv.zones ORDER BY zone'), "far|0|1|f|t
 $cluster->put(4, 'plum', 'red');
 is($cluster->query(4, q{SELECT paxos_get('plum'), paxos_lock('door') > 0}), 'red|t', 'it serves writes, reads and locks');
 is($cluster->answer(1, 'SELECT paxos_transfer_leader(4)')->{state}, '22023', 'it cannot lead');
-like($cluster->answer(4, q{SELECT paxos_replicate('public')})->{err}, qr/a replica cannot become the primary/, '... nor be the primary');
 
 # A joining node would keep the log from the start of its epoch, up to four times the retention.
 my $epoch_start = $cluster->query(1, 'SELECT max(slot) FROM paxoskv.configurations');

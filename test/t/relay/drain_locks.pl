@@ -4,14 +4,14 @@ use strict;
 use warnings;
 
 use PaxosKV::Drain qw(enter_drain);
-use PaxosKV::Primary;
+use PaxosKV::Physical;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new(nodes => 2, conf => "paxoskv.commit_timeout = '300s'\n");
-my ($primary, $secondary) = ($cluster->primary, $cluster->secondaries);
+my $cluster = PaxosKV::Physical->new(nodes => 3, conf => "paxoskv.commit_timeout = '300s'\n");
+my ($primary, $secondary) = ($cluster->primary, $cluster->standbys);
 my ($reader, $migration, $operator, $writer, $indirect, $holder, $waiter) = map { $cluster->patient_client($primary) } 1 .. 7;
 
-$cluster->as_app('CREATE TABLE t (a int); CREATE TABLE other ()');
+$cluster->change('CREATE TABLE other ()');
 enter_drain($cluster, $primary, sub { $operator->send("SELECT paxos_transfer_primary($secondary)") }, sub {
 	$reader->ask($_) for 'BEGIN', 'TABLE t';
 	$indirect->ask($_) for 'BEGIN', 'SELECT pg_advisory_xact_lock(1)';
