@@ -1,4 +1,4 @@
-# The cluster version rises once all members support it, never goes back, and keeps out nodes of 0.5.0 from then on (X7).
+# The cluster version rises once all members support it, never goes back, and keeps out nodes of 0.7.0 from then on (X7).
 
 use strict;
 use warnings;
@@ -8,8 +8,9 @@ use PaxosKV::Ctl;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $released = "$ENV{TESTDIR}/released/0.5.0/pg";
-plan skip_all => 'version 0.5.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
+my $released = "$ENV{TESTDIR}/released/0.7.0/pg";
+my $older = "$ENV{TESTDIR}/released/0.4.0/pg";
+plan skip_all => 'the releases were not built: test/upgrade/make-released' if grep { !-x "$_/bin/postgres" } $released, $older;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
 my $versions = q{SELECT key FROM paxoskv.kv WHERE partition = 'paxoskv:cluster' AND key LIKE 'version/%'};
@@ -44,12 +45,12 @@ like(join(' ', $ctl->run('backup', '--fast', $old_backup)), qr/^0 /, 'a backup i
 
 restart_with(undef, 1);
 like(join(' ', $ctl->run('restore', $old_backup)), qr/cannot restore while node [23] is not known to run this version/,
-	'a restore, which could raise the version, is refused beside nodes of 0.5.0');
+	'a restore, which could raise the version, is refused beside nodes of 0.7.0');
 restart_with(undef, $_) for 2, 3;
 stays_unraised(1, 'the version stays while the cluster can be downgraded');
 restart_with($released, 3);
 $cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
-stays_unraised(1, '... and while a member runs 0.5.0');
+stays_unraised(1, '... and while a member runs 0.7.0');
 $cluster->stop(3);
 $cluster->stop(1);
 $cluster->start(1);
@@ -63,7 +64,7 @@ make_leader(1);
 $cluster->comes_to_show($_, $versions, 'version/8', "it rises on node $_ once all members are known to be upgraded") for 1, 3;
 
 $cluster->restart_with($released, 2);
-comes_to_log(2, qr/this node $refusal this node$/m, 'a member cannot come back with 0.5.0');
+comes_to_log(2, qr/this node $refusal this node$/m, 'a member cannot come back with 0.7.0');
 $cluster->comes_to_show(1, "SELECT connected, trouble ~ 'older than the cluster version' FROM paxoskv.nodes WHERE node_id = 2",
 	'f|t', '... and paxoskv.nodes says why');
 
@@ -79,13 +80,13 @@ $cluster->query($_, 'ALTER EXTENSION paxoskv UPDATE') for 2, 3;
 
 $cluster->query(1, q{SELECT paxos_delete('apple')});
 $cluster->expect_snapshot($cluster->ids);
-like(join(' ', PaxosKV::Ctl->new($cluster, 1)->run('restore', $old_backup)), qr/^0 /, 'the backup of 0.5.0 is restored');
+like(join(' ', PaxosKV::Ctl->new($cluster, 1)->run('restore', $old_backup)), qr/^0 /, 'the backup of 0.7.0 is restored');
 $cluster->wait_until_formed;
 is($cluster->query($_, "SELECT paxos_get('apple'); $versions"), "green\nversion/8", "... and node $_ keeps the version") for $cluster->ids;
 
 $cluster->{new_install_path} = $released;
 my $address = $cluster->new_server(4);
-comes_to_log(4, qr/this node $refusal this node$/m, 'a server of 0.5.0 cannot join');
+comes_to_log(4, qr/this node $refusal this node$/m, 'a server of 0.7.0 cannot join');
 like($cluster->try(1, "SET statement_timeout = '3s'; SELECT paxos_add_node(4, '$address')")->{err},
 	qr/too old for this cluster/, '... and paxos_add_node() says so');
 restart_with(undef, 4);
@@ -93,22 +94,24 @@ is($cluster->get(4, 'apple'), 'green', 'it joins once it is upgraded');
 $cluster->discard;
 
 # In the first epoch, paxos_clear_all() used to clear the cluster's own partition too.  The nodes crash, because a leader that shuts down hands
-# over, which begins the second epoch.
-$cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
+# over, which begins the second epoch.  The leases are in the format of the releases before 0.6.0.
+$cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $older);
 my $old_token = $cluster->query(1, q{SELECT paxos_lock('queue', '1 h')});
 $cluster->query(1, "SELECT paxos_lease_put($old_token, 'leased', '')");
 $cluster->stop($_, 'immediate') for $cluster->ids;
-restart_with(undef, $cluster->ids);
+$cluster->restart_with(undef, $cluster->ids);
+$cluster->query($_, q{ALTER EXTENSION paxoskv UPDATE TO '0.7.0'}) for $cluster->ids;
+$cluster->wait_until_formed;
 my @waiters = map { $cluster->patient_client($_) } 2, 3;
 $waiters[0]->send(q{SELECT paxos_lock('queue')});
-$cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 2, 'a lock of 0.5.0 gets a waiter before the version rises');
+$cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 2, 'a lock of 0.4.0 gets a waiter before the version rises');
 $cluster->query($_, 'ALTER EXTENSION paxoskv UPDATE') for $cluster->ids;
 $cluster->comes_to_show(1, $versions, 'version/8', 'the version rises after an upgrade with all nodes stopped');
 $waiters[1]->send(q{SELECT paxos_lock('queue')});
 $cluster->comes_to_show(1, q{SELECT count(*), (SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'number/%') FROM paxoskv.locks}, '3|1',
 	'... and another afterwards, whose lease alone is indexed');
 is($cluster->query(1, "SELECT paxoskv.lease_of('default', 'leased'), paxos_end_lease($old_token), paxos_get('leased')"), "$old_token|t|",
-	'the lease of 0.5.0 ends with its key');
+	'the lease of 0.4.0 ends with its key');
 for my $i (0, 1)
 {
 	is(($cluster->answers_of($waiters[$i]))[0]->{value}, $cluster->query(2 + $i, 'SELECT token FROM paxoskv.locks WHERE held'), "waiter $i gets the lock");
@@ -121,7 +124,7 @@ $cluster->query(1, q{SELECT paxos_clear_all(current_setting('paxoskv.cluster_nam
 is($cluster->query(1, "SELECT epoch FROM paxos_status(); $versions"), "1\nversion/8", '... and paxos_clear_all() keeps it');
 $cluster->discard;
 
-# A node of 0.5.0 can get the entry from a leader that has not applied it yet.  Here it gets it from another downgraded node.
+# A node of 0.7.0 can get the entry from a leader that has not applied it yet.  Here it gets it from another downgraded node.
 $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
 restart_with(undef, $_) for $cluster->ids;
 make_leader(1);
@@ -135,7 +138,7 @@ $cluster->query(2, "SELECT paxos_wait($revision)");
 $cluster->stop(1);
 $cluster->expect(3, 'stall', like => qr/needs a feature/);
 $cluster->restart_with($released, 2, 3);
-comes_to_log(3, qr/needs a feature that this version of paxoskv does not support/, '0.5.0 stops at the entry that raises the version');
+comes_to_log(3, qr/needs a feature that this version of paxoskv does not support/, '0.7.0 stops at the entry that raises the version');
 is($cluster->query(3, q{SELECT count(*) FROM paxoskv.kv WHERE key = 'later'}), 0, '... and applies nothing after it');
 
 done_testing();

@@ -1,4 +1,4 @@
-# Nodes of 0.6.0 and of this version agree on expiry and trimming, whichever of them leads (K13, K17).
+# Nodes of 0.7.0 and of this version agree on expiry and trimming, whichever of them leads (K13, K17).
 
 use strict;
 use warnings;
@@ -6,8 +6,8 @@ use warnings;
 use PaxosKV::Cluster;
 use Test::More;
 
-my $released = "$ENV{TESTDIR}/released/0.6.0/pg";
-plan skip_all => 'version 0.6.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
+my $released = "$ENV{TESTDIR}/released/0.7.0/pg";
+plan skip_all => 'version 0.7.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
 my $size = "SELECT coalesce(sum(octet_length(key || value)), 0) <= 110000 FROM paxoskv.kv WHERE partition = 'paxoskv:history'";

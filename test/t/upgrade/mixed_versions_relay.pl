@@ -1,4 +1,4 @@
-# In physical mode, nodes of 0.6.0 and of this version relay to each other, and sessions move between them in both directions.
+# In physical mode, nodes of 0.7.0 and of this version relay to each other, and sessions move between them in both directions.
 
 use strict;
 use warnings;
@@ -8,8 +8,8 @@ use PaxosKV::Physical;
 use PaxosKV::Wire qw(message parse prepared query statement sync);
 use Test::More;
 
-my $released = "$ENV{TESTDIR}/released/0.6.0/pg";
-plan skip_all => 'version 0.6.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
+my $released = "$ENV{TESTDIR}/released/0.7.0/pg";
+plan skip_all => 'version 0.7.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
 
 # Nodes 1 and 2 keep the old version.
 my $cluster = PaxosKV::Physical->new(nodes => 4, install_path => $released);

@@ -1,5 +1,5 @@
-# A cluster of 0.6.0 in physical mode is upgraded node by node under load, with switchovers and a failover between the versions.  Afterwards,
-# the standbys too know the cluster version, and refuse a node of 0.6.0 (X7).
+# A cluster of 0.7.0 in physical mode is upgraded node by node under load, with switchovers and a failover between the versions.  Afterwards,
+# the standbys too know the cluster version, and refuse a node of 0.7.0 (X7).
 
 use strict;
 use warnings;
@@ -11,8 +11,8 @@ use PaxosKV::Wire qw(query);
 use PaxosKV::Workload;
 use Test::More;
 
-my $released = "$ENV{TESTDIR}/released/0.6.0/pg";
-plan skip_all => 'version 0.6.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
+my $released = "$ENV{TESTDIR}/released/0.7.0/pg";
+plan skip_all => 'version 0.7.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
 
 my $cluster = PaxosKV::Physical->new(install_path => $released, conf => "log_statement = none\n");
 my $workload = PaxosKV::Workload->new($cluster);
@@ -49,26 +49,25 @@ $workload->start;
 go_on();
 my $ctl = PaxosKV::Ctl->new($cluster);
 $ctl->{program} = 'paxosctl';    # The current version is first in PATH.
-like(join('|', $ctl->run($_)), qr/^0\|.* \| primary .*\(3 rows\)/s, "the current paxosctl shows the $_ of 0.6.0") for 'status', 'nodes';
+like(join('|', $ctl->run($_)), qr/^0\|.* \| primary .*\(3 rows\)/s, "the current paxosctl shows the $_ of 0.7.0") for 'status', 'nodes';
 upgrade(2);
-comes_to_be_healthy($cluster, $_, "node $_ expects no test logins from or at a node of 0.6.0") for 1, 2;
-is(read_on(2, 'bounded'), 't', 'a standby serves bounded reads under a primary of 0.6.0');
-is(read_on(2, 'fresh'), '57P03', '... but no fresh ones');
-switch_over(2, 'a primary of 0.6.0 hands over to an upgraded node');
+comes_to_be_healthy($cluster, $_, "node $_ is healthy beside the other version") for 1, 2;
+is(read_on(2, $_), 't', "a standby serves $_ reads under a primary of 0.7.0") for qw(bounded fresh);
+switch_over(2, 'a primary of 0.7.0 hands over to an upgraded node');
 switch_over(1, '... which hands back');
 
 # Whichever node takes over runs the new version.
 upgrade(3);
-comes_to_be_healthy($cluster, 3, 'two upgraded nodes test only each other');
+comes_to_be_healthy($cluster, 3, 'two upgraded nodes are healthy beside an old one');
 $cluster->kill(1);
 $cluster->primary(not => 1);
 $cluster->start(1);
 go_on();
-isnt($cluster->primary, 1, 'an upgraded node replaces a primary of 0.6.0 that has crashed, which then follows it');
+isnt($cluster->primary, 1, 'an upgraded node replaces a primary of 0.7.0 that has crashed, which then follows it');
 
 switch_over(1, 'the old node becomes the primary again');
 upgrade(1);
-$cluster->is_everywhere($versions, 'version/6', 'the cluster version stays until the extension is updated');
+$cluster->is_everywhere($versions, 'version/7', 'the cluster version stays until the extension is updated');
 $cluster->change('ALTER EXTENSION paxoskv UPDATE');
 $cluster->comes_to_show($_, $versions, 'version/8', "it then rises on node $_") for $cluster->ids;
 $workload->stop_and_check;

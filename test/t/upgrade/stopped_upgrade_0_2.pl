@@ -1,5 +1,5 @@
-# From 0.2.0 to this version, with data of every kind: a single server, and a cluster with all nodes stopped.  The new library does all
-# that the old one did, before and after ALTER EXTENSION ... UPDATE, and a dump of the old one restores into the new one.
+# From 0.2.0 to this version, with data of every kind: a single server, and a cluster with all nodes stopped.  After ALTER EXTENSION
+# ... UPDATE, the new library does all that the old one did, and a dump of the old one restores into the new one.
 
 use strict;
 use warnings;
@@ -120,7 +120,8 @@ sub check_same
 
 $alone->restart_with(undef, 1);
 is($alone->query(1, "SELECT extversion FROM pg_extension WHERE extname = 'paxoskv'"), '0.2.0', 'the new library finds the old objects');
-check_same('before UPDATE');
+$alone->wait_for('the node to ask for the update', sub { $alone->try(1, q{SELECT paxos_put('early', 'x')})->{err} =~ /ALTER EXTENSION paxoskv UPDATE/ });
+is($alone->query(1, $rows), $before{rows}, '... and changes nothing until they are updated');
 is($alone->try(1, 'ALTER EXTENSION paxoskv UPDATE')->{err}, '', 'ALTER EXTENSION paxoskv UPDATE says nothing');
 $alone->comes_to_show(1, $n_versions, 1, '... and raises the cluster version');
 check_same('after UPDATE');
@@ -166,15 +167,14 @@ $cluster->wait_for_leader(not => 3);
 write_data($cluster, 1);
 my $written = $cluster->query(1, $rows);
 $cluster->restart_with(undef, $cluster->ids);
+is($cluster->try($_, 'SET client_min_messages = warning; ALTER EXTENSION paxoskv UPDATE')->{err}, '', "node $_: ALTER EXTENSION paxoskv UPDATE")
+  for $cluster->ids;
 $cluster->wait_until_formed;
 $cluster->wait_until_equal;
 is($cluster->query($_, $rows), $written, "node $_ has the rows, also from entries that it had missed") for $cluster->ids;
 is($cluster->query(3, $asked), $before{asked}, 'what was asked of the old nodes is remembered by the new ones');
-for my $id ($cluster->ids)
-{
-	is($cluster->try($id, 'SET client_min_messages = warning; ALTER EXTENSION paxoskv UPDATE')->{err}, '', "node $id: ALTER EXTENSION paxoskv UPDATE");
-	is($cluster->query($id, "SELECT paxos_put('n', 1) > 0, paxos_cas('n', 1, 2), paxos_increment('n')"), 't|t|3', '... and what is new works');
-}
+is($cluster->query($_, "SELECT paxos_put('n', 1) > 0, paxos_cas('n', 1, 2), paxos_increment('n')"), 't|t|3', "what is new works on node $_")
+  for $cluster->ids;
 
 # The configuration has the features of 0.2.0, which are none, and a node that is down announces no others.
 $cluster->kill(3);

@@ -1,12 +1,11 @@
-# A cluster of 0.4.0 with keys, multi-writer tables, primary mode and relayed sessions is upgraded with all nodes stopped.
+# A cluster of 0.4.0 with keys, a lease, grants and a quota is upgraded with all nodes stopped.
 # Afterwards, the backup and the archive that 0.4.0 wrote are restored into new clusters.
 
 use strict;
 use warnings;
 
+use PaxosKV::Cluster;
 use PaxosKV::Ctl;
-use PaxosKV::Primary;
-use PaxosKV::Relay;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -17,35 +16,21 @@ plan skip_all => -r "$released/missing" ? slurp_file("$released/missing") : 'not
 my $directory = PostgreSQL::Test::Utils::tempdir();
 my ($backup, $archive) = ("$directory/old.pxb", "$directory/archive");
 
-# Each failover has to wait for the primary's timeout.
-my $cluster = PaxosKV::Primary->new(install_path => "$released/pg", conf => <<'SETTINGS');
-listen_addresses = '127.0.0.1'
-paxoskv.relay_roles = 'app'
-paxoskv.primary_timeout = '5s'
-SETTINGS
+my $cluster = PaxosKV::Cluster->new(install_path => "$released/pg");
 my $old_ctl = PaxosKV::Ctl->new($cluster);
 is(($old_ctl->run('--version'))[1], "paxosctl 0.4.0\n", 'the client is that of the release');
 
-sub relayed { my ($id, $script) = @_; return PaxosKV::Relay::login($cluster, $id, 'user=app password=apple', $script); }
-
-# Writes through every running node in all three data models, and runs DDL in primary mode.
+# Writes through every running node.
 my $writes = 0;
 
 sub work
 {
 	my ($when) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	my $primary = $cluster->primary;
 	for my $id ($cluster->up_ids)
 	{
-		$writes++;
-		is( relayed($id, qq{
-				ALTER TABLE orders ADD c$writes int DEFAULT $writes;
-				INSERT INTO orders (item) VALUES ('$when');
-				SELECT current_setting('paxoskv.node_id'), count(*) FROM orders}),
-			"$primary|$writes", "$when: a session on node $id writes on the primary, and no row is lost");
-		$cluster->put($id, "key $writes", $when);
-		$cluster->query($id, "SET default_transaction_read_only = off; INSERT INTO replicated.events VALUES ($writes)");
+		$cluster->put($id, 'key ' . ++$writes, $when);
+		is($cluster->query($id, q{SELECT count(*) FROM paxos_prefix('key ')}), $writes, "$when: node $id writes, and no key is lost");
 	}
 	return;
 }
@@ -54,45 +39,26 @@ sub enforces_policy
 {
 	my ($of, $id, $when) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	my $as_app = 'SET default_transaction_read_only = off; SET ROLE app';
-	my @states = map { $of->answer($id, "$as_app; SELECT paxos_put('$_', 'x', 'config')")->{state} } qw(app/1 other app/2);
+	my @states = map { $of->answer($id, "SET ROLE app; SELECT paxos_put('$_', 'x', 'config')")->{state} } qw(app/1 other app/2);
 	return is("@states", '00000 42501 53400', "$when: node $id enforces the grant and the quota");
 }
 
-my $grant_all = 'GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO app';
-my $revoke_all = 'REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM app';
-
-# Returns whether each node has granted an ordinary function, and an administrative one.
-sub granted
-{
-	my $sql = q{SELECT paxos_sync(); SELECT count(*) FROM orders;
-		SELECT has_function_privilege('app', 'paxos_unlock'::regproc, 'EXECUTE'), has_function_privilege('app', 'paxos_dump_tables'::regproc, 'EXECUTE')};
-	return join ' ', map { (split /\n/, $cluster->query($_, $sql))[-1] } $cluster->ids;
-}
-
+my $create_role = 'CREATE ROLE app IN ROLE paxoskv_writer';
 my $data = q{
 	SELECT paxos_sync() > 0;
-	SELECT * FROM orders ORDER BY id;
-	SELECT * FROM replicated.events ORDER BY id;
-	SELECT * FROM paxoskv.definitions ORDER BY slot;
-	SELECT * FROM paxoskv.kv WHERE partition IN ('default', 'config') ORDER BY partition, key};
+	SELECT partition, key, value, revision, create_revision, written_at FROM paxoskv.kv WHERE partition IN ('default', 'config') ORDER BY 1, 2};
 
 # ---------------------------------------------------------------- all nodes run 0.4.0
 
-$cluster->as_app('CREATE TABLE orders (id serial PRIMARY KEY, item text)');
+$cluster->query($_, $create_role) for $cluster->ids;
+$cluster->wait_until_connected(1);
 $cluster->query(
-	$cluster->primary, q{
-	ALTER ROLE app PASSWORD 'apple';
-	GRANT paxoskv_writer TO app;
-	SELECT paxos_define('CREATE TABLE events (id int PRIMARY KEY)');
+	1, q{
 	SELECT paxos_restrict('config');
 	SELECT paxos_grant('app', 'read, write', 'config', 'app/');
 	SELECT paxos_set_quota('config', max_keys => 1)});
-for my $id ($cluster->ids)
-{
-	$cluster->query($id, 'SELECT paxos_sync()');
-	$cluster->wait_for("the relay role on node $id", sub { $cluster->query($id, "SELECT to_regrole('${\PaxosKV::Relay::ROLE}')") });
-}
+my $lease = $cluster->query(1, q{SELECT paxos_lease('1 day')});
+$cluster->query(1, "SELECT paxos_lease_put($lease, 'written by', '0.4.0', 'leased')");
 work('before the upgrade');
 enforces_policy($cluster, 1, 'before the upgrade');
 
@@ -102,52 +68,30 @@ my $archiver = $old_ctl->start('archive', $archive);
 $cluster->wait_for('the base backup', sub { () = glob "$archive/*.pxb" });
 work('after the base backup');
 
-# The lagging node will replay these entries of 0.4.0 with the new library, and the others will recover from a crash.
-my ($lagging) = $cluster->secondaries;
-$cluster->query($cluster->primary, $grant_all);
-is(granted(), 't|t t|t t|t', 'a blanket grant of 0.4.0 includes the administrative functions');
-$cluster->stop($lagging, 'immediate');
+# Node 3 will apply these entries of 0.4.0 with the new library, and the others will recover from a crash.
+$cluster->query(1, 'GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO app');
+$cluster->stop(3, 'immediate');
 $cluster->wait_until_formed;
 work('without one node');
-$cluster->query($cluster->primary, 'CREATE INDEX CONCURRENTLY ON orders (item)');
 $cluster->stop($_, 'immediate') for $cluster->up_ids;
 
-# ---------------------------------------------------------------- the new library with the old SQL objects
+# ---------------------------------------------------------------- this version
 
 $cluster->restart_with(undef, $cluster->ids);
+is($cluster->answer($_, 'ALTER EXTENSION paxoskv UPDATE')->{state}, '00000', "node $_ updates the extension") for $cluster->ids;
 $cluster->wait_until_formed;
-$cluster->is_same_everywhere('after the restart');
-work('new libraries');
-enforces_policy($cluster, $_, 'new libraries') for $cluster->ids;
-is($cluster->query($_, 'SELECT paxos_sync() > 0; SELECT count(*) FROM paxoskv.schema_history'), "t\n0", "node $_ has dropped its DDL history")
-  for $cluster->ids;
-is($cluster->answer($cluster->primary, 'CREATE EXTENSION citext; CREATE CAST (varchar AS uuid) WITH INOUT')->{err},
-	'', 'an extension and a cast are replicated');
-$cluster->resync(($cluster->secondaries)[0], 'orders');
-my $failed = $cluster->primary;
-$cluster->kill($failed);
+work('after the upgrade');
+enforces_policy($cluster, $_, 'after the upgrade') for $cluster->ids;
+is($cluster->query(3, "SELECT ttl = '1 day', keys FROM paxoskv.leases WHERE lease = $lease"), 't|1', 'the lease has its key');
+is($cluster->answer(1, 'SET ROLE app; SELECT paxos_trim()')->{state}, '42501', 'a blanket grant of 0.4.0 covers no administrative function');
+is($cluster->answer(1, q{SET ROLE app; SELECT paxos_try_lock('job')})->{state}, '00000', '... but the others');
+
+$cluster->query(2, 'SELECT paxos_resync()');
+$cluster->kill(1);
 $cluster->wait_until_formed;
 work('after a snapshot and a failover');
-$cluster->start($failed);
+$cluster->start(1);
 $cluster->wait_until_formed;
-$cluster->is_same_everywhere('before the update');
-
-like($cluster->answer(3, 'SET ROLE app; SELECT paxos_dump_tables()')->{err}, qr/42501.*grant on all/s, 'the upgraded node ignores that grant');
-$cluster->comes_to_show(3, "SELECT detail ~ '$revoke_all' FROM paxos_status()", 't', '... and warns of it');
-$cluster->query($cluster->primary, "BEGIN; $revoke_all; $grant_all; COMMIT");
-is(granted(), 't|f t|f t|f', '... until it is repeated on the primary');
-
-# ---------------------------------------------------------------- the new SQL objects
-
-my ($first, $last) = $cluster->secondaries;
-for my $id ($first, $cluster->primary, $last)
-{
-	is($cluster->answer($id, 'ALTER EXTENSION paxoskv UPDATE')->{err}, '', "node $id updates the extension");
-	$cluster->query($cluster->primary, "SELECT paxos_define('ALTER TABLE events ADD c$id int')");
-	work("node $id updated");
-}
-enforces_policy($cluster, 3, 'after the upgrade');
-$cluster->is_same_everywhere('after the upgrade');
 is($cluster->agreeing(1), 3, 'the state hashes agree');
 
 my $revision = $cluster->put(1, 'last', 'x');
@@ -163,10 +107,9 @@ $cluster->stop($_, 'immediate') for $cluster->ids;
 for my $case ([ backup => $backup, $backed_up ], [ archive => $archive, $archived ])
 {
 	my ($kind, $path, $expected) = @$case;
-	my $restored = PaxosKV::Primary->new(nodes => 1, replicate => 0);
-	like(join(' ', PaxosKV::Ctl->new($restored)->run('restore', $path)), qr/^0 /, "the $kind of 0.4.0 is restored");
-	is($restored->query($restored->primary, $data), $expected, '... with its keys, rows and DDL');
-	is($restored->try_as_app('INSERT INTO orders DEFAULT VALUES')->{err}, '', '... and its role and sequence');
+	my $restored = PaxosKV::Cluster->restored($path);
+	$restored->query(1, $create_role);
+	is($restored->query(1, $data), $expected, "the $kind of 0.4.0 is restored with its keys");
 	enforces_policy($restored, 1, "restored $kind");
 	$restored->stop(1);
 }

@@ -13,8 +13,8 @@ use PaxosKV::Workload;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $released = "$ENV{TESTDIR}/released/0.6.0/pg";
-plan skip_all => 'version 0.6.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
+my $released = "$ENV{TESTDIR}/released/0.7.0/pg";
+plan skip_all => 'version 0.7.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
 
 @PhysicalSetup::ISA = qw(PaxosKV::Physical PaxosKV::Setup);
 my $keys = "SELECT key, value FROM paxos_prefix(''); SELECT key, revision, value FROM paxos_history(prefix => 'kept')";
@@ -35,7 +35,7 @@ sub join_others
 sub restart_with_new_version
 {
 	my ($cluster, $workload) = @_;
-	is($cluster->query(1, "SELECT extversion FROM pg_extension WHERE extname = 'paxoskv'"), '0.6.0', 'the cluster runs the previous release');
+	is($cluster->query(1, "SELECT extversion FROM pg_extension WHERE extname = 'paxoskv'"), '0.7.0', 'the cluster runs the previous release');
 	for my $id (3, 2, 1)
 	{
 		$workload->make_progress(10);

@@ -1,4 +1,4 @@
-# Two shards of 0.4.0 are upgraded to 0.5.0, and then to this version one after the other.  Forwarded calls, transactions, moves, grants
+# Two shards of 0.4.0 are upgraded to 0.7.0, and then to this version one after the other.  Forwarded calls, transactions, moves, grants
 # and quotas work between the versions, and a backup that 0.4.0 took of both shards is restored into new clusters.
 
 use strict;
@@ -13,7 +13,7 @@ my $released = "$ENV{TESTDIR}/released/0.4.0";
 plan skip_all => -r "$released/missing" ? slurp_file("$released/missing") : 'not made: test/upgrade/make-released'
   if !-x "$released/pg/bin/postgres";
 
-my $previous = "$ENV{TESTDIR}/released/0.5.0/pg";
+my $previous = "$ENV{TESTDIR}/released/0.7.0/pg";
 my $backup = PostgreSQL::Test::Utils::tempdir() . '/old.pxb';
 my $store = PaxosKV::Shards->new(cluster => { install_path => "$released/pg" });
 
@@ -100,7 +100,6 @@ is($store->query('b', q{SELECT paxos_increment('n', 1, 'in a')}), 1, 'the old sh
 is($store->query('b', q{SELECT paxos_increment('n', 1, 'in a', paxos_request_id(expires => true))}), 2, '... and a request ID that expires');
 
 # O7: the source may have applied and forgotten this ID.  The destination's revisions are far ahead, so the move does not raise them.
-restart_with('a', "$ENV{TESTDIR}/released/0.6.0/pg");
 $store->query('a', q{SELECT paxos_put('filler', 'x', 'in a') FROM generate_series(1, 1000)});
 $store->query('b', q{SELECT paxos_move_range('b', 'moving')});
 $store->wait_until_settled;
@@ -110,7 +109,7 @@ $store->wait_until_settled;
 restart_with('a');
 $store->query('a', 'ALTER EXTENSION paxoskv UPDATE');
 is($store->try('b', "SELECT paxos_put('late', 'x', 'moving', '$before_move')")->{state},
-	'72KV1', 'an upgraded shard refuses an ID from before a move that it made under 0.6.0');
+	'72KV1', 'an upgraded shard refuses an ID from before a move that it made under 0.7.0');
 work('both shards new');
 $store->shard($_)->stop(1) for $store->names;
 
