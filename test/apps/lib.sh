@@ -149,12 +149,6 @@ step_migrate() { if is_defined migrate; then on 1 migrate; fi; }
 step_start() { if is_defined serve; then start_server 1; fi; }
 step_alone() { on 1 work a; }
 
-step_restore()
-{
-	stop_servers
-	"$APPS_REPLACE" "$APPS_BASE_PORT" && step_start
-}
-
 step_second()
 {
 	[ "$instances" -eq 2 ] || stop_servers
@@ -189,7 +183,7 @@ main()
 	trap 'stop_servers; rm -rf "$scratch"' EXIT
 	trap 'echo "$name: FAILED at $step: interrupted" >&3; exit 1' INT TERM
 	exec 3>&1
-	for step in ${APPS_STEPS:-install configure migrate start alone ${APPS_REPLACE:+restore} second together check}; do
+	for step in ${APPS_STEPS:-install configure migrate start alone second together check}; do
 		echo "== $step"
 		# Not as the condition of an "if", where "set -e" would mean nothing.
 		"step_$step" >>"$step.out" 2>&1

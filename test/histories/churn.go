@@ -37,12 +37,12 @@ var (
 	}
 	maintenanceTasks = []string{
 		"VACUUM FULL filler",
-		"VACUUM FULL replicated.lists_0",
+		"VACUUM FULL lists_0",
 		// This catalog's file is named in pg_filenode.map.
 		"VACUUM FULL pg_class",
-		"VACUUM (FREEZE, ANALYZE) replicated.lists_1, ledger",
-		"REINDEX TABLE replicated.lists_1",
-		"REINDEX INDEX CONCURRENTLY replicated.lists_2_pkey",
+		"VACUUM (FREEZE, ANALYZE) lists_1, ledger",
+		"REINDEX TABLE lists_1",
+		"REINDEX INDEX CONCURRENTLY lists_2_pkey",
 		"CLUSTER filler USING filler_pkey",
 		"DROP DATABASE IF EXISTS spare\nCREATE DATABASE spare STRATEGY wal_log",
 		"DROP DATABASE IF EXISTS spare\nCREATE DATABASE spare STRATEGY file_copy TABLESPACE space",
@@ -61,7 +61,7 @@ var (
 		"SELECT count(*) / pg_is_in_recovery()::int FROM ledger",
 		"SELECT count(*) / pg_is_in_recovery()::int FROM filler",
 		"SELECT count(*) / pg_is_in_recovery()::int FROM decisions",
-		"SELECT count(*) / pg_is_in_recovery()::int FROM (TABLE replicated.lists_0 UNION ALL TABLE replicated.lists_1) AS lists",
+		"SELECT count(*) / pg_is_in_recovery()::int FROM (TABLE lists_0 UNION ALL TABLE lists_1) AS lists",
 	}
 )
 

@@ -37,11 +37,11 @@ func (expiring) write(ctx context.Context, conn *pgx.Conn, register string, valu
 	return err
 }
 
-func (expiring) swap(ctx context.Context, conn *pgx.Conn, register string, expected, value int) (swapped bool, found int, err error) {
+func (expiring) swap(ctx context.Context, conn *pgx.Conn, register string, expected, value int) (swapped bool, err error) {
 	check := fmt.Sprintf(`[{"key": %q, "value": %d}]`, register, expected)
 	put := fmt.Sprintf(`[{"op": "put", "key": %q, "value": %d, "ttl": %g}]`, register, value, ttl.Seconds())
 	err = conn.QueryRow(ctx, "SELECT paxos_txn($1::text::jsonb, $2::text::jsonb, '[]') ->> 'succeeded' = 'true'", check, put).Scan(&swapped)
-	return swapped, -1, err
+	return swapped, err
 }
 
 // version is a row of paxos_history(). Its value is 0 for an expiry.

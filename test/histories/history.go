@@ -19,14 +19,14 @@ const (
 	swap // writes if the value is the expected one
 )
 
-// request is one operation on one register: a row, or a key. Each value is written once.
+// request is one operation on one register, which is a key. Each value is written once.
 type request struct {
 	register        string
 	kind            kind
 	expected, value int
 }
 
-// answer is what the client heard. For a swap, value is what was there.
+// answer is what the client heard.
 type answer struct {
 	value   int
 	unknown bool

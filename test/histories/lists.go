@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Conflicts are judged by table, so the lists are spread over several; ./run creates them.
+// The lists are spread over several tables, which load.go creates.
 const listTables = 3
 
 func listName(age, table int) string { return fmt.Sprintf("list %d %d", age, table) }
@@ -39,7 +39,7 @@ func (t *transaction) perform(ctx context.Context, conn *pgx.Conn, age int) erro
 		name, action := listName(age, table), rand.IntN(3)
 		if action != 0 {
 			var items []int
-			query := fmt.Sprintf("SELECT coalesce((SELECT items FROM replicated.lists_%d WHERE name = $1), '{}')", table)
+			query := fmt.Sprintf("SELECT coalesce((SELECT items FROM lists_%d WHERE name = $1), '{}')", table)
 			if err := block.QueryRow(ctx, query, name).Scan(&items); err != nil {
 				return notSent{err}
 			}
@@ -47,7 +47,7 @@ func (t *transaction) perform(ctx context.Context, conn *pgx.Conn, age int) erro
 		}
 		if action != 1 {
 			t.appends[name] = int(values.Add(1))
-			query := fmt.Sprintf("INSERT INTO replicated.lists_%d AS l VALUES ($1, ARRAY[$2::int]) "+
+			query := fmt.Sprintf("INSERT INTO lists_%d AS l VALUES ($1, ARRAY[$2::int]) "+
 				"ON CONFLICT (name) DO UPDATE SET items = l.items || excluded.items", table)
 			if _, err := block.Exec(ctx, query, name, t.appends[name]); err != nil {
 				return notSent{err}

@@ -35,10 +35,10 @@ var serverSchema = []string{
 }
 
 func applicationSchema() []string {
-	statements := append([]string{"SET ROLE app", "CREATE SCHEMA replicated", specimenTable, decisionsTable, departuresTable}, churnSchema...)
+	statements := append([]string{"SET ROLE app", specimenTable, decisionsTable, departuresTable}, churnSchema...)
 	statements = slices.Concat(statements, counterSchema, bulkSchema)
 	for table := range listTables {
-		statements = append(statements, fmt.Sprintf("CREATE TABLE replicated.lists_%d (name text PRIMARY KEY, items int[] NOT NULL) TABLESPACE %s",
+		statements = append(statements, fmt.Sprintf("CREATE TABLE lists_%d (name text PRIMARY KEY, items int[] NOT NULL) TABLESPACE %s",
 			table, []string{"pg_default", "space"}[table%2]))
 	}
 	return statements

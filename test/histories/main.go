@@ -1,7 +1,7 @@
-// Clients on all nodes of a cluster read, write and swap values of a few rows of a replicated table, and of a few keys, while
-// somebody breaks the cluster (./run); then the history of it must be linearizable. They also run transactions on lists, which
-// must be serializable (lists.go), and use keys that expire (expiring.go), which streams watch (streams.go). They use the simple and the extended protocol, and some of their statements time out or are
-// canceled: one that is then reported as refused must have had no effect.
+// Clients on all nodes of a cluster read, write and swap the values of a few keys, while somebody breaks the cluster (./run); then
+// the history of it must be linearizable. They also use keys that expire (expiring.go), which streams watch (streams.go). They use
+// the simple and the extended protocol, and some of their statements time out or are canceled: one that is then reported as
+// refused must have had no effect.
 //
 //	histories SECONDS PAGE PORT...    the servers' ports; the rest comes from the environment, as for psql
 //	histories physical OPTION...      runs and breaks a cluster in physical mode itself (physical.go, ./physical)
@@ -75,52 +75,7 @@ type store interface {
 	create(ctx context.Context, conn *pgx.Conn, register string) error
 	read(ctx context.Context, conn *pgx.Conn, register string) (int, error)
 	write(ctx context.Context, conn *pgx.Conn, register string, value int) error
-	// swap returns what was there where that is not the expected value.
-	swap(ctx context.Context, conn *pgx.Conn, register string, expected, value int) (swapped bool, found int, err error)
-}
-
-// ---------------------------------------------------------------- rows
-
-type rows struct{}
-
-func (rows) create(ctx context.Context, conn *pgx.Conn, register string) error {
-	_, err := conn.Exec(ctx, "INSERT INTO replicated.registers VALUES ($1, 0) ON CONFLICT DO NOTHING", register)
-	return err
-}
-
-func (rows) read(ctx context.Context, conn *pgx.Conn, register string) (value int, err error) {
-	if _, err = conn.Exec(ctx, "SELECT paxos_sync()"); err == nil {
-		err = conn.QueryRow(ctx, "SELECT value FROM replicated.registers WHERE name = $1", register).Scan(&value)
-	}
-	return value, err
-}
-
-func (rows) write(ctx context.Context, conn *pgx.Conn, register string, value int) error {
-	tag, err := conn.Exec(ctx, "UPDATE replicated.registers SET value = $2 WHERE name = $1", register, value)
-	if err == nil && tag.RowsAffected() != 1 {
-		err = fmt.Errorf("%d rows were written", tag.RowsAffected())
-	}
-	return err
-}
-
-// In a block: what the client computes from what it has read.
-func (rows) swap(ctx context.Context, conn *pgx.Conn, register string, expected, value int) (swapped bool, found int, err error) {
-	if _, err = conn.Exec(ctx, "SELECT paxos_sync()"); err != nil {
-		return false, 0, notSent{err}
-	}
-	transaction, err := conn.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.RepeatableRead})
-	if err != nil {
-		return false, 0, notSent{err}
-	}
-	defer func() { _ = transaction.Rollback(ctx) }()
-	err = transaction.QueryRow(ctx, "SELECT value FROM replicated.registers WHERE name = $1", register).Scan(&found)
-	if err != nil || found != expected {
-		return false, found, wrap(err)
-	}
-	if _, err = transaction.Exec(ctx, "UPDATE replicated.registers SET value = $2 WHERE name = $1", register, value); err != nil {
-		return false, found, notSent{err}
-	}
-	return true, found, transaction.Commit(ctx)
+	swap(ctx context.Context, conn *pgx.Conn, register string, expected, value int) (swapped bool, err error)
 }
 
 // notSent is an error before COMMIT was sent: whatever it is, nothing took effect.
@@ -135,13 +90,6 @@ func sqlState(err error) string {
 		return reported.Code
 	}
 	return ""
-}
-
-func wrap(err error) error {
-	if err == nil {
-		return nil
-	}
-	return notSent{err}
 }
 
 // ---------------------------------------------------------------- keys
@@ -163,9 +111,9 @@ func (keys) write(ctx context.Context, conn *pgx.Conn, register string, value in
 	return err
 }
 
-func (keys) swap(ctx context.Context, conn *pgx.Conn, register string, expected, value int) (swapped bool, found int, err error) {
+func (keys) swap(ctx context.Context, conn *pgx.Conn, register string, expected, value int) (swapped bool, err error) {
 	err = conn.QueryRow(ctx, "SELECT paxos_cas($1, $2, $3)", register, strconv.Itoa(expected), strconv.Itoa(value)).Scan(&swapped)
-	return swapped, -1, err
+	return swapped, err
 }
 
 // ---------------------------------------------------------------- clients
@@ -223,20 +171,13 @@ func (c *client) disturb(ctx context.Context) error {
 
 func (c *client) transact(ctx context.Context, age int) (*transaction, error) {
 	t := &transaction{called: c.history.now(), reads: map[string][]int{}, appends: map[string]int{}}
-	var err error
-	if !c.direct {
-		// This makes the transaction see all that was acknowledged before.
-		_, err = c.conn.Exec(ctx, "SELECT paxos_sync()")
-	}
-	if err = wrap(err); err == nil {
-		err = t.perform(ctx, c.conn, age)
-	}
+	err := t.perform(ctx, c.conn, age)
 	t.returned, t.result = c.history.now(), outcomeOf(err)
 	c.history.addTransaction(t)
 	return t, err
 }
 
-// step does one thing on a row, a key or the lists.
+// step does one thing on a key.
 func (c *client) step(ctx context.Context) error {
 	age := int(time.Since(c.history.begun) / generation)
 	// A canceled BEGIN or ROLLBACK can leave a block open, in which a later statement would not commit.
@@ -249,19 +190,14 @@ func (c *client) step(ctx context.Context) error {
 	if err := c.disturb(ctx); err != nil {
 		return err
 	}
-	switch register := fmt.Sprintf("%d %d", age, rand.IntN(registersNow)); rand.IntN(5) {
+	switch register := fmt.Sprintf("%d %d", age, rand.IntN(registersNow)); rand.IntN(3) {
 	case 0:
-		return c.operate(ctx, rows{}, "row "+register, kind(rand.IntN(3)))
-	case 1:
 		return c.operate(ctx, keys{}, "key "+register, kind(rand.IntN(3)))
-	case 2:
+	case 1:
 		return c.operate(ctx, expiring{}, expiringPrefix+register, kind(rand.IntN(3)))
-	case 3:
-		// Nobody writes the previous generation's keys any more, so they are about to expire.
-		return c.operate(ctx, expiring{}, fmt.Sprintf("%s%d %d", expiringPrefix, age-1, rand.IntN(registersNow)), read)
 	}
-	_, err := c.transact(ctx, age)
-	return err
+	// Nobody writes the previous generation's keys any more, so they are about to expire.
+	return c.operate(ctx, expiring{}, fmt.Sprintf("%s%d %d", expiringPrefix, age-1, rand.IntN(registersNow)), read)
 }
 
 // operate does one operation and notes it, unless it certainly had no effect and showed nothing.
@@ -287,14 +223,11 @@ func (c *client) operate(ctx context.Context, store store, register string, what
 	case swap:
 		asked.value = int(values.Add(1))
 		var swapped bool
-		swapped, heard.value, err = store.swap(ctx, c.conn, register, asked.expected, asked.value)
+		swapped, err = store.swap(ctx, c.conn, register, asked.expected, asked.value)
 		if err == nil && !swapped {
-			// it read another value; a key's is not told
-			asked.kind, c.last = read, heard.value
-			if heard.value < 0 {
-				c.last = 0
-				return nil
-			}
+			// It has found another value, but does not say which.
+			c.last = 0
+			return nil
 		}
 	}
 	result := outcomeOf(err)
@@ -323,7 +256,7 @@ func (c *client) run(until time.Time) {
 // ---------------------------------------------------------------- all of it
 
 func run(seconds int, page string, ports []string) error {
-	if err := errors.Join(checkJudge(), checkListJudge(), checkExpiryJudge()); err != nil {
+	if err := errors.Join(checkJudge(), checkExpiryJudge()); err != nil {
 		return err
 	}
 	h := &history{begun: time.Now()}
@@ -374,15 +307,7 @@ func run(seconds int, page string, ports []string) error {
 	if verdict := judge(operations, page); verdict != "" {
 		return errors.New(verdict)
 	}
-	fmt.Printf("linearizable, each row and each key, with %d versions of expiring keys, which %d streams have followed\n", len(versions), len(streams))
-	committed, err := judgeLists(h.transactions, false)
-	if err != nil {
-		return err
-	}
-	if committed < seconds {
-		return fmt.Errorf("%d committed transactions are too few to say anything", committed)
-	}
-	fmt.Printf("serializable: %d of %d transactions on lists were committed\n", committed, len(h.transactions))
+	fmt.Printf("linearizable, each key, with %d versions of expiring keys, which %d streams have followed\n", len(versions), len(streams))
 	return nil
 }
 

@@ -32,7 +32,7 @@ func isPrefix(prefix, items []int) bool {
 func readLists(ctx context.Context, conn *pgx.Conn, table int, names []string, lists map[string][]int) error {
 	var name string
 	var items []int
-	found, _ := conn.Query(ctx, fmt.Sprintf("SELECT name, items FROM replicated.lists_%d WHERE name = ANY ($1)", table), names)
+	found, _ := conn.Query(ctx, fmt.Sprintf("SELECT name, items FROM lists_%d WHERE name = ANY ($1)", table), names)
 	_, err := pgx.ForEachRow(found, []any{&name, &items}, func() error { lists[name] = slices.Clone(items); return nil })
 	return err
 }

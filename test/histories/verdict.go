@@ -25,7 +25,7 @@ func (c *cluster) readAllLists(conn *pgx.Conn) error {
 	for table := range listTables {
 		var name string
 		var items []int
-		found, _ := conn.Query(c.ctx, fmt.Sprintf("SELECT name, items FROM replicated.lists_%d", table))
+		found, _ := conn.Query(c.ctx, fmt.Sprintf("SELECT name, items FROM lists_%d", table))
 		if _, err := pgx.ForEachRow(found, []any{&name, &items}, func() error { lists[name] = slices.Clone(items); return nil }); err != nil {
 			return err
 		}
