@@ -36,32 +36,19 @@ check:
 $(CHECKS:%=check-%): check-%:
 	@tools/check $*
 
-#: make check-store    the tests of keys and of physical mode, on a library that is linked without the frozen engines
-check-store:
-	@WITHOUT_ENGINES=1 PROVE_TESTS='keys leases failover/leader_killed.pl whole_server.pl waiting_commits.pl physical_health.pl moving_sessions.pl' tools/check regress tap
-
 #: make check-majors   the extension and its servers' tests on PostgreSQL 15 to 18, each in a tree of its own (as root;
 #:                     MAJORS="17 18" for some; tools/check-majors --quick for the core tests alone)
 check-majors:
 	@tools/check-majors $(MAJORS)
 
-#: make gate           the tests that a release must pass on one commit (as root, about two hours); it resumes, and repeats
-#:                     only the parts whose inputs have changed
+#: make gate           the tests that a release must pass on one commit (as root, about two hours); resumes if interrupted
 gate:
 	@tools/check-large --gate
 
-#: make search         look for bugs with new seeds for MINUTES=60 (as root), mostly in the parts that have found the most
-search:
-	@tools/check-large --search $(or $(MINUTES),60)
-
-#: make check-large    all tests, which takes many hours (as root), and resumes if interrupted;
-#:                     PARTS="mutants fuzz" runs some parts, each under an hour
+#: make check-large    the nightly tests, with new seeds (as root, about a day);
+#:                     PARTS="mutants fuzz" runs those rows of test/parts, each under an hour
 check-large:
 	@tools/check-large $(PARTS)
-
-#: make list-parts     the parts of make check-large, with their durations; .ci/run --plan shows which ones CI would run
-list-parts:
-	@tools/check-large --list
 
 #: make coverage       lines and branches of core and log that unit tests, scenarios and 1,000 seeds reach (SEEDS=...)
 coverage:
@@ -132,7 +119,7 @@ down:
 tidy:
 	@tools/tidy
 
-.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-store check-majors gate search check-large list-parts coverage \
+.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-majors gate check-large coverage \
 	fuzz sim sim-mutants sim-mutate sim-determinism lint format deb check-deb dist bench compose compose-down compose-check down tidy
 
 # make itself asks whether these can be remade.

@@ -38,16 +38,15 @@ tap_jobs()
 
 all_tap_tests() { find "$top/test/t" -name '*.pl' -printf '%P\n' | sort; }
 
-# match_tap_tests NAME...: the paths below test/t that these names stand for.  A name is any part of a path, such as a folder, or a
-# file name with the number that it had up to version 0.3.0.
+# match_tap_tests NAME...: the paths below test/t that these names stand for.  A name is any part of a path, such as a folder or a
+# file name.
 match_tap_tests()
 {
 	local name all
 	all=$(all_tap_tests)
 	for name; do
 		name=${name#./} name=${name%/}
-		awk -F/ -v name="$name" 'BEGIN { file = name; sub(/^[0-9]+_/, "", file) }
-			index("/" $0 "/", "/" name "/") || $NF == file { print; found = 1 } END { exit !found }' <<<"$all" ||
+		awk -v name="$name" 'index("/" $0 "/", "/" name "/") { print; found = 1 } END { exit !found }' <<<"$all" ||
 			{ say "error: test/t has no test or folder \"$name\"" >&2; return 1; }
 	done
 }
@@ -55,13 +54,11 @@ match_tap_tests()
 # tap_tests_mentioning TEXT
 tap_tests_mentioning() { (cd "$top/test/t" && grep -rlF --include='*.pl' -e "$1" -- *); }
 
-# The files that make check leaves out.  Building the released versions alone would take up much of its time.  Each frozen engine
-# keeps one smoke test.
+# The files that make check leaves out.  Building the released versions alone would take up much of its time.
 large_tap_tests()
 {
 	# shellcheck disable=SC2046
-	match_tap_tests $(sed 's/#.*//' "$top/test/t/large-tests") && tap_tests_mentioning /released/ &&
-		match_tap_tests frozen | grep -vx -e frozen/primary/commits.pl -e frozen/replicated/dml.pl
+	match_tap_tests $(sed 's/#.*//' "$top/test/t/large-tests") && tap_tests_mentioning /released/
 }
 
 # tap_set NAME: the files of a set; see TAP_SET in tools/check.

@@ -22,7 +22,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          parts=$(tools/check-large --names | jq -Rnc '[inputs]')
+          parts=$(tools/check-large --list | cut -d' ' -f1 | jq -Rnc '[inputs]')
           echo "parts=$parts" >>"$GITHUB_OUTPUT"
 
   part:
@@ -50,7 +50,7 @@ jobs:
           PART: ${{ matrix.part }}
         run: |
           sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          sudo env "PATH=$PATH" tools/check-large --seed "$((GITHUB_RUN_ID % 2000000000 + 1))" "$PART"
+          sudo env "PATH=$PATH" tools/check-large --seed "$((SRANDOM % 2000000000 + 1))" "$PART"
       # Root owns the logs, and build/ also holds whole system trees, so the upload gets an archive.
       - name: Collect the logs
         if: failure()
