@@ -80,8 +80,6 @@ pageTest("empty views say how to fill them", "keys", async (page) => {
 	await page.sees("This partition has no keys");
 	await page.show("Locks and leases");
 	await page.sees("No lock is held");
-	await page.show("Tables");
-	await page.sees("No tables are replicated");
 	assert.doesNotMatch(await page.locator("nav").innerText(), /Shards/);
 });
 
@@ -497,7 +495,7 @@ pageTest("every view passes the accessibility rules and fits a laptop, in both t
 	await page.setViewportSize({ width: 1024, height: 700 });
 	for (const theme of ["dark", "light"]) {
 		await page.press(`Switch to the ${theme} theme`);
-		for (const view of ["Cluster", "Keys", "SQL", "Locks and leases", "Tables", "Log"]) {
+		for (const view of ["Cluster", "Keys", "SQL", "Locks and leases", "Log"]) {
 			await page.show(view);
 			await page.locator("main table, main .empty").first().waitFor();
 			assert.deepEqual([view, theme, ...(await violations(page))], [view, theme]);
@@ -550,7 +548,7 @@ pageTest(
 	startConsole,
 );
 
-pageTest("without paxos_health(), as in version 0.4.0, the badge still shows faults", "cluster", async (page) => {
+pageTest("without the privilege for paxos_health(), the badge still shows faults", "cluster", async (page) => {
 	const badge = (text) => page.locator("#health").getByText(text).waitFor();
 	await page.route("**/api/state", async (route) => {
 		const response = await route.fetch();
@@ -593,91 +591,6 @@ pageTest(
 	},
 	async () => startConsole([], { nodes: [1], env: { PGPASSWORD: await password() } }),
 );
-
-pageTest("tables of both modes are listed, and keys are edited in primary mode", "tables", async (page) => {
-	await sql(
-		1,
-		"SELECT paxos_define('CREATE TABLE orders (id int PRIMARY KEY)')",
-		"INSERT INTO replicated.orders SELECT generate_series(1, 1234)",
-	);
-	await page.sees("1,234");
-	await sql(1, "CREATE SCHEMA app", "SELECT paxos_replicate('app')");
-	await eventually(async () => (await sql(1, 'CREATE TABLE app."Wide Name" AS SELECT 1 AS a'), true));
-	await page.sees("app.Wide Name");
-	const holder = await start(
-		"psql",
-		["-c", 'BEGIN; LOCK app."Wide Name"; CREATE TABLE app.t (); SELECT pg_sleep(600)'],
-		{ nodes: [1] },
-	);
-	await eventually(() => runningSleeps(1));
-	await page.reload();
-	await page.sees("app.Wide Name"); // although it is locked
-	holder.kill("SIGINT");
-	await holder.ended;
-	assert.equal(
-		await sql(1, "SELECT calls > 0 FROM paxoskv.stat_calls WHERE kind = 'commit' AND outcome = 'done'"),
-		"t",
-	);
-	await page.show("Log");
-	await sql(1, ...Array(3).fill('UPDATE app."Wide Name" SET a = a'));
-	await page.sees("commands with changes in primary mode");
-	await page.show("Cluster");
-	await page.press("Make node 2 the primary");
-	await page.press("Transfer the primary");
-	await page.sees("Node 2 is the primary.");
-	await page.press("Close");
-	await hasRole(page, 2, "Leader");
-	await page.show("Keys");
-	await page.press("contested");
-	await page.press("Save");
-	await page.sees("Saved contested");
-});
-
-pageTest("primary mode leads with the successors, and blocked replay is not up to date", "cluster", async (page) => {
-	const card = page.locator("main .card").first();
-	const shows = (pattern) => eventually(async () => pattern.test(await card.innerText()));
-	await page.sees("Healthy");
-	await shows(/Primary\s+Node 2\s+Possible successors\s+Node 1, Node 3\s+Last backup\s+None yet\s+Archive\s+None/);
-	await sql(2, "SELECT paxos_archive_report('nightly', 0, now() - interval '3 hours')");
-	await shows(/Last backup\s+3 h ago\s+Last backup in nightly\s+3 h ago\s+Archive nightly\s+\d+ s ago/);
-	await sql(2, "SELECT paxos_backup_report(now() - interval '2 hours')");
-	await shows(/Last backup\s+2 h ago/);
-	await sql(3, "ALTER SYSTEM SET paxoskv.max_apply_delay = -1", "SELECT pg_reload_conf()");
-	const reader = await start("psql", ["-c", 'SELECT pg_sleep(600) FROM app."Wide Name"'], { nodes: [3] });
-	await eventually(() => runningSleeps(3));
-	await sql(2, 'ALTER TABLE app."Wide Name" ADD b int');
-	await page.sees("Replay on node 3 is blocked");
-	await page.sees("pg_blocking_pids");
-	await page.sees("Degraded");
-	await shows(/Node 3\s+Must catch up first\s+[1-9]\d* s\s+[1-9]/);
-	assert.doesNotMatch(await page.locator('[data-node="3"]').textContent(), /up to date/);
-	assert.deepEqual(await violations(page), []);
-	reader.kill("SIGINT");
-	await sql(2, "SELECT paxos_archive_drop('nightly')");
-	await page.sees("Healthy");
-});
-
-pageTest("primary mode shows the relayed sessions, and those that cannot move", "cluster", async (page) => {
-	const card = page.locator("main .card").first();
-	const shows = (pattern) => eventually(async () => pattern.test(await card.innerText()));
-	await shows(/Relayed roles\s+None\s+A switchover would end\s+0 sessions/);
-	await sql(2, `CREATE ROLE "<b>web" LOGIN PASSWORD 'secret'`);
-	for (const node of [1, 2, 3])
-		await sql(
-			node,
-			`ALTER SYSTEM SET paxoskv.relay_roles = '"<b>web"'`,
-			"SELECT pg_reload_conf()",
-			"SELECT paxos_sync()",
-		);
-	await shows(/Relayed roles\s+"<b>web"/);
-	const client = await start("psql", [], { nodes: [3], env: { PGUSER: "<b>web", PGPASSWORD: "secret" } });
-	await shows(/A switchover would end\s+0 sessions.*Node 1\D+\d+ s\s+\d+\s+0\s.*Node 3\D+\d+ s\s+\d+\s+1\s*$/s);
-	client.stdin.write("LISTEN news;\n");
-	await shows(/A switchover would end\s+1 session\b/);
-	client.stdin.end();
-	await shows(/A switchover would end\s+0 sessions.*\s0\s*$/s);
-	assert.doesNotMatch(await tool("logs", 3), /only the primary knows/);
-});
 
 pageTest("a million keys are browsed by prefix and by page", "keys", async (page) => {
 	await loadKeys(1000000);

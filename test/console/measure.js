@@ -89,7 +89,7 @@ await report("a page of keys at a new prefix, including the pause for typing", "
 // Views query again only when something has changed. The writers' own cost would drown theirs, so only their backends count.
 writeFileSync("put.sql", "SELECT paxos_put('busy', random()::text);");
 const writer = await start("pgbench", ["-n", "-R", "200", "-T", "600", "-f", "put.sql"], { nodes: [1] });
-for (const view of ["Cluster", "Keys", "Locks and leases", "Tables", "Log"]) {
+for (const view of ["Cluster", "Keys", "Locks and leases", "Log"]) {
 	await page.show(view);
 	await report(`the console's backends during 200 writes a second, ${view}`, "% of a core", () => load(consolePids));
 }

@@ -88,6 +88,17 @@ test("physical: the charts count the application's commits in any database, and 
 	await eventually(async () => parseFloat(await rate("Write transactions per second")) < 4);
 });
 
+test("physical: the sessions that cannot move are counted", async () => {
+	await sql(1, "CREATE ROLE web LOGIN PASSWORD 'secret'");
+	await fact("A switchover would end", "0 sessions");
+	const client = await start("psql", [], { nodes: [3], env: { PGUSER: "web", PGPASSWORD: "secret" } });
+	client.stdin.write("LISTEN news;\n");
+	await fact("A switchover would end", /^1 session$/);
+	client.stdin.end();
+	await fact("A switchover would end", "0 sessions");
+	assert.doesNotMatch(await tool("logs", 3), /only the primary knows/);
+});
+
 test("physical: a pending restart is shown", async () => {
 	const finding = page.getByText("Node 2 needs a restart to apply shared_buffers.");
 	await sql(2, "ALTER SYSTEM SET shared_buffers = '21MB'", "SELECT pg_reload_conf()");
@@ -96,10 +107,8 @@ test("physical: a pending restart is shown", async () => {
 	await finding.waitFor({ state: "detached" });
 });
 
-test("physical: keys, tables and SQL work", async () => {
+test("physical: keys and SQL work", async () => {
 	await saveApple("red");
-	await page.show("Tables");
-	await page.getByRole("row").filter({ hasText: "public.orders" }).getByText("Physical").waitFor();
 	await page.show("SQL");
 	await page.runSql("SELECT count(*) FROM orders", "Run on every node");
 	await page.sees("The answers are the same");

@@ -10,8 +10,6 @@ await sql(
 	"SELECT paxos_alter_node(id, (ARRAY['east', 'east', 'north', 'west', 'west'])[id]) FROM generate_series(1, 5) AS id",
 	`SELECT paxos_batch_json('{"flags/checkout": "on", "flags/dark-mode": "beta", "limits/cpu": 4, "limits/disk": "100GB",
 		"services/api/10.0.0.7": {"port": 8080, "weight": 10}, "services/api/10.0.0.8": {"port": 8080, "weight": 5}, "motd": ""}')`,
-	"SELECT paxos_define('CREATE TABLE orders (id int PRIMARY KEY, item text)'), paxos_define('CREATE TABLE items (name text PRIMARY KEY)')",
-	"INSERT INTO replicated.orders SELECT i, 'pear' FROM generate_series(1, 4000) AS i",
 	"SELECT paxos_lease_put(paxos_lease('1 hour'), 'flags/sale', 'on')",
 );
 const nodes = [1, 2, 3, 4, 5];
@@ -37,7 +35,7 @@ const save = async (name) => {
 };
 await sleep(Number(process.env.WARM_UP_SECONDS ?? 50) * 1000);
 await save("cluster");
-for (const name of ["Locks and leases", "Tables", "Log", "Keys"]) {
+for (const name of ["Locks and leases", "Log", "Keys"]) {
 	await page.show(name);
 	await save(name.split(" ")[0].toLowerCase());
 }

@@ -20,7 +20,7 @@ LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir
 SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/libs/command/*.c \
 	$(ROOT)/src/store/shards/rules/*.c $(ROOT)/src/libs/log/format.c))
 SHARED_OBJECTS := $(SHARED:%=$(BUILD)/src/%.o)
-OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c backup/*.c clone/*.c frozen/*.c setup/*.c ui/*.c))
+OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c backup/*.c clone/*.c setup/*.c ui/*.c))
 TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh page_files)
 PAGE := $(sort $(wildcard $(addprefix ui/page/*.,html css js svg)))
 

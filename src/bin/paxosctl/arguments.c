@@ -60,12 +60,10 @@ const struct option_info options[N_OPTIONS] = {
 	[OPTION_BINARY] = {"binary", 0, NULL, "treat the value as bytes, not as text"},
 	[OPTION_MAX_BYTES] = {"max-bytes", 0, "SIZE", "limit on the size of the keys and values, such as 10GB"},
 	[OPTION_MAX_KEYS] = {"max-keys", 0, "N", "limit on the number of keys"},
-	[OPTION_ALL] = {"all", 0, NULL, "all nodes, partitions or replicated schemas"},
+	[OPTION_ALL] = {"all", 0, NULL, "all nodes or partitions"},
 	[OPTION_FAST] = {"fast", 0, NULL, "do not slow backups down for the sake of other clients"},
 	[OPTION_VERIFY] = {"verify", 0, NULL, "check the checksums of a backup, or all rows of a clone"},
 	[OPTION_RESTORE] = {"restore", 0, NULL, "with --verify, restore into a temporary server and compare"},
-	[OPTION_SKIP_FAILED_DDL] = {"skip-failed-ddl", 0, NULL,
-								"set aside the statements, rows and transactions that fail"},
 	[OPTION_LIST] = {"list", 0, NULL, "check an existing backup and show what it holds"},
 	[OPTION_TO_REVISION] = {"to-revision", 0, "N", "restore through revision N (inclusive)"},
 	[OPTION_TO_TIME] = {"to-time", 0, "TIME", "restore through TIME (local, unless it has an offset)"},
@@ -75,8 +73,7 @@ const struct option_info options[N_OPTIONS] = {
 	[OPTION_RETAIN] = {"retain", 0, "DURATION", "how far back a restore must be possible (default: 7d)"},
 	[OPTION_BACKUP_EVERY] = {"backup-every", 0, "DURATION", "time between base backups (default: 1d)"},
 	[OPTION_ARCHIVE] = {"archive", 0, "DIRECTORY", "search this archive instead of a node's log"},
-	[OPTION_TABLE] = {"table", 0, "NAME", "only this table, with or without its schema"},
-	[OPTION_INTO] = {"into", 0, "DATABASE", "restore the part into this ordinary database (name or URI)"},
+	[OPTION_INTO] = {"into", 0, "DATABASE", "restore the keys into this ordinary database (name or URI)"},
 	[OPTION_SHARD] = {"shard", 0, "NAME", "only this shard of a sharded store's backup"},
 	[OPTION_THIS_SHARD] = {"this-shard", 0, NULL, "back up only the shard that --host belongs to"},
 	[OPTION_FORCE] = {"force", 0, NULL, "go on although a node, a majority or a shard is lost"},
@@ -94,9 +91,7 @@ const struct option_info options[N_OPTIONS] = {
 								"restart the server with this shell command"},
 	[OPTION_PHYSICAL] = {"physical", 0, NULL, "replicate the whole server, through its WAL"},
 	[OPTION_KEEP] = {"keep", 0, NULL, "keep this server open to applications, and close all others"},
-	[OPTION_ROLE] = {"role", 0, "NAME", "the application's role, which is created if necessary"},
 	[OPTION_YES] = {"yes", 'y', NULL, "make the changes without asking"},
-	[OPTION_ROW] = {"row", 0, "KEY", "only the row with this primary key, such as 17"},
 };
 
 /* For a long option, getopt returns LONG_BASE plus the option's ID, which cannot collide with a letter. */

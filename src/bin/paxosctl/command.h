@@ -14,7 +14,6 @@ enum completion
 	COMPLETE_NOTHING,
 	COMPLETE_KEYS,
 	COMPLETE_NODES,
-	COMPLETE_SCHEMAS,
 	COMPLETE_SHARDS,
 	COMPLETE_COMMANDS
 };
@@ -46,7 +45,6 @@ enum exit_status run_init(struct session *session, const struct arguments *argum
 enum exit_status run_join(struct session *session, const struct arguments *arguments);
 enum exit_status run_renew(struct session *session, const struct arguments *arguments);
 enum exit_status run_leave(struct session *session, const struct arguments *arguments);
-enum exit_status run_replicate(struct session *session, const struct arguments *arguments);
 enum exit_status run_settings(struct session *session, const struct arguments *arguments);
 enum exit_status run_settings_set(struct session *session, const struct arguments *arguments);
 enum exit_status run_settings_reset(struct session *session, const struct arguments *arguments);
@@ -127,8 +125,7 @@ enum exit_status run_ranges(struct session *session, const struct arguments *arg
 enum exit_status run_ranges_split(struct session *session, const struct arguments *arguments);
 enum exit_status run_ranges_move(struct session *session, const struct arguments *arguments);
 
-/* schemas.c: replicated schemas, and their primary */
-enum exit_status run_stop_replicating(struct session *session, const struct arguments *arguments);
+/* members.c */
 enum exit_status run_transfer_primary(struct session *session, const struct arguments *arguments);
 
 /* backup.c, restore.c, archive.c */

@@ -15,7 +15,7 @@
 #define RANGES                                                                                               \
 	(ONE(OPTION_PREFIX) | ONE(OPTION_FROM) | ONE(OPTION_TO) | ONE(OPTION_LIMIT) | ONE(OPTION_KEYS_ONLY) |    \
 	 ONE(OPTION_COUNT_ONLY))
-#define PARTS (ONE(OPTION_PARTITION) | ONE(OPTION_PREFIX) | ONE(OPTION_TABLE))
+#define PARTS (ONE(OPTION_PARTITION) | ONE(OPTION_PREFIX))
 #define CONDITIONS                                                                                           \
 	(ONE(OPTION_IF_ABSENT) | ONE(OPTION_IF_PRESENT) | ONE(OPTION_IF_VALUE) | ONE(OPTION_IF_REVISION))
 
@@ -287,20 +287,19 @@ const struct command commands[] = {
 	 "Open transactions get three times paxoskv.commit_timeout to finish. Sessions move to\n"
 	 "the new primary, except for those that the view paxoskv.pinned_sessions lists.",
 	 run_transfer_primary},
-	{"log", "[SLOT]", 0, 1,
-	 ONE(OPTION_LIMIT) | ONE(OPTION_LONG) | ONE(OPTION_ARCHIVE) | ONE(OPTION_ROW) | PARTS, COMPLETE_NOTHING,
-	 "show the last 20 log entries, or those starting at SLOT",
+	{"log", "[SLOT]", 0, 1, ONE(OPTION_LIMIT) | ONE(OPTION_LONG) | ONE(OPTION_ARCHIVE) | PARTS,
+	 COMPLETE_NOTHING, "show the last 20 log entries, or those starting at SLOT",
 	 "With --archive, lists the first 100 archived changes from SLOT on, with their time\n"
-	 "and role. --partition, --prefix, --table and --row then select among them:\n"
+	 "and role. --partition and --prefix then select among them:\n"
 	 "\n"
-	 "    paxosctl log --archive /backups --table orders --row 17",
+	 "    paxosctl log --archive /backups --prefix flags/",
 	 run_log},
 	{"trim", "", 0, 0, 0, COMPLETE_NOTHING, "trim one node's log and print its new first slot", NULL,
 	 run_trim},
 	{"backup", "FILE [SHARD=ADDRESSES...]", 1, WORDS_MAX,
 	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST) |
-		 ONE(OPTION_THIS_SHARD) | ONE(OPTION_RESTORE) | ONE(OPTION_SKIP_FAILED_DDL),
-	 COMPLETE_NOTHING, "write everything that is replicated to a file, as of one revision",
+		 ONE(OPTION_THIS_SHARD) | ONE(OPTION_RESTORE),
+	 COMPLETE_NOTHING, "write all keys to a file, as of one revision",
 	 "The role must be a member of paxoskv_backup or have the REPLICATION attribute.\n"
 	 "FILE gets its name only once it is complete, and replaces any existing file.\n"
 	 "\"-\" is standard output.\n"
@@ -311,11 +310,11 @@ const struct command commands[] = {
 	 "\n"
 	 "--verify and --list read FILE instead. Their exit status is 1 if it is damaged or\n"
 	 "cannot be read. --verify --restore also restores FILE, or an archive's directory,\n"
-	 "into a temporary server in $TMPDIR, and compares the schema and the rows.",
+	 "into a temporary server in $TMPDIR.",
 	 run_backup},
 	{"restore", "FILE [SHARD=ADDRESSES...] | DIRECTORY | --cancel", 0, WORDS_MAX,
 	 ONE(OPTION_TO_REVISION) | ONE(OPTION_TO_TIME) | ONE(OPTION_DRY_RUN) | ONE(OPTION_CANCEL) | PARTS |
-		 ONE(OPTION_INTO) | ONE(OPTION_SHARD) | ONE(OPTION_SKIP_FAILED_DDL),
+		 ONE(OPTION_INTO) | ONE(OPTION_SHARD),
 	 COMPLETE_NOTHING, "load a backup, or an archive up to some point, into an empty cluster",
 	 "Run this as a superuser. Files are verified before the cluster is changed; a pipe\n"
 	 "(\"-\") is verified as it is loaded. The cluster refuses clients until a majority\n"
@@ -330,9 +329,9 @@ const struct command commands[] = {
 	 "--to-time stops before the first write that was submitted after TIME, by the clock\n"
 	 "of the node that received it.\n"
 	 "\n"
-	 "--partition and --prefix, or --table, instead put back only those keys or rows, in a\n"
-	 "cluster that is in use. What was added to them since is deleted. This runs a\n"
-	 "temporary server on this machine, in $TMPDIR.",
+	 "--partition and --prefix instead put back only those keys, in a cluster that is in\n"
+	 "use. Keys that were added there since are deleted. This runs a temporary server on\n"
+	 "this machine, in $TMPDIR.",
 	 run_restore},
 	{"archive", "DIRECTORY", 1, 1,
 	 ONE(OPTION_NAME) | ONE(OPTION_RETAIN) | ONE(OPTION_BACKUP_EVERY) | ONE(OPTION_FAST), COMPLETE_NOTHING,
@@ -414,25 +413,6 @@ const struct command commands[] = {
 	 "Waits until the move is complete. Ctrl-C ends the wait, with exit status 3, but the\n"
 	 "move continues. To cancel it, move the range back to its shard.",
 	 run_ranges_move},
-	{"replicate", "SCHEMA... | --role ROLE [SCHEMA...]", 0, WORDS_MAX, PLANS | ONE(OPTION_ROLE),
-	 COMPLETE_SCHEMAS, "replicate schemas with their existing objects",
-	 "Run this as a superuser on the primary. If there is none yet, the first host becomes\n"
-	 "the primary, so it must be the one that has the data.\n"
-	 "\n"
-	 "Writers are blocked for moments only. If long transactions keep the tables locked\n"
-	 "for all of --timeout, nothing is changed. Afterwards, the command waits until the\n"
-	 "other hosts have copied the rows, and warns about nodes that it could not confirm.\n"
-	 "It prints the term.\n"
-	 "\n"
-	 "With --role, it first lists all that cannot be replicated, and asks. It then lets\n"
-	 "ROLE connect through any node, prints its connection string, and ends like \"init\".\n"
-	 "The default is all schemas, or those that are replicated if there are any.",
-	 run_replicate},
-	{"stop-replicating", "SCHEMA | --all", 0, 1, ONE(OPTION_ALL), COMPLETE_SCHEMAS,
-	 "stop replicating a schema, and print the term",
-	 "Each node keeps its copy as ordinary tables, which diverge from then on. Point the\n"
-	 "application at the primary first.",
-	 run_stop_replicating},
 	{"help", "[COMMAND]", 0, 2, 0, COMPLETE_COMMANDS, "list the commands, or describe one", NULL, run_help},
 	{"completion", "bash | zsh", 1, 1, 0, COMPLETE_NOTHING, "print a tab completion script for the shell",
 	 "Unless a package has installed the script, add this to ~/.bashrc or ~/.zshrc:\n"

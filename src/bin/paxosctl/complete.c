@@ -78,9 +78,6 @@ static void offer_arguments(struct texts *candidates, struct session *session, c
 										"pg_catalog.starts_with(node_id::pg_catalog.text, $1) ORDER BY 1",
 								.values = {partial},
 								.count = 1};
-	const struct query schemas = {
-		.text = "SELECT nspname FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.!~)"
-				" '^(pg_.*|information_schema|paxoskv|replicated)$' ORDER BY 1"};
 	const struct query shards = {.text = "SELECT name FROM paxoskv.shards ORDER BY 1"};
 
 	if (command->completion == COMPLETE_COMMANDS)
@@ -89,8 +86,6 @@ static void offer_arguments(struct texts *candidates, struct session *session, c
 		offer_answers(candidates, session, &keys, partial);
 	else if (command->completion == COMPLETE_NODES)
 		offer_answers(candidates, session, &nodes, partial);
-	else if (command->completion == COMPLETE_SCHEMAS)
-		offer_answers(candidates, session, &schemas, partial);
 	else if (command->completion == COMPLETE_SHARDS && before->count == 1)
 		offer_answers(candidates, session, &shards, partial);
 }

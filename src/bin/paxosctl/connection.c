@@ -193,7 +193,7 @@ static bool list_nodes(struct connection *connection)
 	{
 		struct node *node = &connection->nodes[i];
 
-		*node = (struct node){part_of(&hosts, i), part_of(&addresses, i), part_of(&ports, i), NULL};
+		*node = (struct node){.host = part_of(&hosts, i), .hostaddr = part_of(&addresses, i), .port = part_of(&ports, i)};
 		split_port(node);
 	}
 	return true; /* the strings are the nodes' now, as long as the program runs */
@@ -547,25 +547,10 @@ static enum wake handshake(PGconn *server, int64_t until)
 	return WAKE_READY;
 }
 
-static bool predates_relay(const PGconn *server)
-{
-	return strstr(PQerrorMessage(server), "paxoskv.relay") != NULL &&
-		   strstr(PQerrorMessage(server), "invalid configuration parameter name") != NULL;
-}
-
 /* libpq reports no SQLSTATE for a failed connection, but a pooler names the startup parameter that it rejects. */
 static bool rejects_relay_option(const PGconn *server)
 {
-	return predates_relay(server) || strstr(PQerrorMessage(server), "options") != NULL;
-}
-
-/* An older server rejects this startup option of the backup commands before any statement could check its version. */
-static char *explain_refusal(const PGconn *server)
-{
-	if (!predates_relay(server))
-		return trouble_text(NULL, server);
-	return copy_text("this command needs paxoskv 0.4.0 or later on the server\nHINT:  Back up an older "
-					 "version with pg_dump.");
+	return strstr(PQerrorMessage(server), "options") != NULL;
 }
 
 /* The message can be in any language, but it names the role.  A server that asks root for a password may well have that role. */
@@ -630,7 +615,8 @@ static enum reach connect_node(struct connection *connection, int64_t until)
 		PQfinish(connection->server);
 		connection->server = NULL;
 	}
-	connection_leave(connection, explain_refusal(connection->server));
+	connection->nodes[connection->at].has_refused_password = PQconnectionUsedPassword(connection->server);
+	connection_leave(connection, trouble_text(NULL, connection->server));
 	return REACH_NO;
 }
 

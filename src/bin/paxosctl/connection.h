@@ -24,7 +24,8 @@ struct node
 	char *host;     /* NULL: libpq's default */
 	char *hostaddr; /* the same */
 	char *port;
-	char *trouble; /* why it was left; NULL: it was not */
+	char *trouble;             /* why it was left; NULL: it was not */
+	bool has_refused_password; /* the last login failed, and the server had asked for one */
 };
 
 /* Writes the node's address as messages show it. */

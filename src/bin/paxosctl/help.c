@@ -61,7 +61,6 @@ static const struct group
 			  {"backup", "Backups" NOT_PHYSICAL},
 			  {"transfer-leader", "Leadership and repair" NOT_PHYSICAL},
 			  {"shards", "Shards" NOT_PHYSICAL},
-			  {"replicate", "Replicated schemas, a frozen engine" NOT_PHYSICAL},
 			  {"help", "Help"}};
 
 static const struct group *group_of(const struct command *command)

@@ -89,11 +89,9 @@ enum exit_status run_nodes(struct session *session, const struct arguments *argu
 
 enum exit_status run_snapshots(struct session *session, const struct arguments *arguments)
 {
-	return show(
-		session, arguments,
-		"role, node_id, phase, rows_done, rows_total, bytes_done, bytes_total, started_at,"
-		" pg_catalog.to_jsonb(s) OPERATOR(pg_catalog.->>) 'remaining' AS remaining", /* new in 0.5.0 */
-		"paxoskv.snapshot_progress AS s");
+	return show(session, arguments,
+				"role, node_id, phase, rows_done, rows_total, bytes_done, bytes_total, started_at, remaining",
+				"paxoskv.snapshot_progress");
 }
 
 /* ---------------------------------------------------------------- status: of each node that is named */
@@ -117,7 +115,7 @@ static void copy_row(PGresult *all, int at, const PGresult *rows, int row)
 	}
 }
 
-/* Adds the columns of primary mode only if it is in use, so the output for other clusters stays as released. */
+/* The last columns are shown only in physical mode. */
 static PGresult *summarize(const PGresult *all, bool has_primary)
 {
 	static const char *const names[] = {"shard",        "shard_state", "node_id",    "host",
@@ -179,7 +177,7 @@ static PGresult *read_status(struct session *session, const struct arguments *ar
 	PGresult *row = request(session, arguments, &plain, status);
 	PGresult *with_shard = NULL;
 
-	if (row != NULL && server_supports_shards(&session->connection))
+	if (row != NULL)
 		with_shard = request_quietly(session, arguments,
 									 "SELECT n.*, s.name AS shard, s.state AS shard_state FROM "
 									 "paxoskv.stat_shard AS s, @paxos_status() AS n");
@@ -435,10 +433,9 @@ enum exit_status run_log(struct session *session, const struct arguments *argume
 
 	if (option[OPTION_ARCHIVE] != NULL)
 		return search_archive(session, arguments);
-	if (option[OPTION_PARTITION] == NULL && option[OPTION_PREFIX] == NULL && option[OPTION_TABLE] == NULL &&
-		option[OPTION_ROW] == NULL)
+	if (option[OPTION_PARTITION] == NULL && option[OPTION_PREFIX] == NULL)
 		return show_node_log(session, arguments);
-	complain("log accepts --partition, --prefix, --table and --row only together with --archive");
+	complain("log accepts --partition and --prefix only together with --archive");
 	return EXIT_NOT_DONE;
 }
 

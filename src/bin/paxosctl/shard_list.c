@@ -10,26 +10,12 @@
 static const char list_query[] =
 	"SELECT name, addresses, cluster_id FROM @paxos_shard_addresses() ORDER BY NOT is_first, name";
 
-bool server_supports_shards(const struct connection *connection)
-{
-	char *missing = connection_missing_function(connection, list_query);
-	bool supports = missing == NULL;
-
-	free(missing);
-	return supports;
-}
-
 bool shard_list_read(struct connection *connection, int64_t timeout_ms, PGresult **shards)
 {
-	static const struct statement connect = {.query = {"SELECT"}, .keeps_interrupt = true};
 	static const struct statement list = {.query = {list_query}, .keeps_interrupt = true};
 	enum exit_status status = EXIT_DONE;
 
-	*shards = NULL;
-	if (connection->server == NULL)
-		status = ask_status(connection, &connect, timeout_ms);
-	if (status == EXIT_DONE && server_supports_shards(connection))
-		*shards = ask(connection, &list, timeout_ms, &status);
+	*shards = ask(connection, &list, timeout_ms, &status);
 	if (PQntuples(*shards) == 0)
 	{
 		PQclear(*shards);

@@ -14,9 +14,6 @@ enum
 	SHARD_CLUSTER_ID
 };
 
-/* Whether the extension on the server that was last reached has the functions and views for shards. */
-bool server_supports_shards(const struct connection *connection);
-
 /*
  * Sets *shards to a row for each shard, beginning with the first shard, or to NULL if the store is not sharded.  The caller clears
  * it.  Returns false if it has reported an error.

@@ -185,8 +185,8 @@ static void report_backup(const struct contents *contents)
 }
 
 /*
- * Only the client knows that the file is safely stored.  The backup is valid even if this fails, as it does without a majority or
- * before version 0.5.0, so it is neither retried nor reported.
+ * Only the client knows that the file is safely stored.  The backup is valid even if this fails, as it does without a majority, so it
+ * is neither retried nor reported.
  */
 static void record_backup(struct connection *connection, const struct arguments *arguments,
 						  const struct contents *contents)
@@ -270,9 +270,6 @@ static void add_lines(PGresult *table, const struct contents *contents)
 	}
 	add_line(table, contents, "keys", format_text("%" PRIu64, contents->users_keys));
 	add_line(table, contents, "request_ids", format_text("%" PRIu64, contents->rows[SNAPSHOT_REQUESTS]));
-	add_line(table, contents, "schema_bytes", format_text("%" PRIu64, contents->steps_bytes));
-	for (int i = 0; i < contents->tables.count; i++)
-		add_line(table, contents, "table", format_text("replicated.%s", contents->tables.item[i]));
 }
 
 static void print_contents(struct session *session, const struct arguments *arguments,
@@ -335,8 +332,6 @@ enum exit_status run_backup(struct session *session, const struct arguments *arg
 		complain("--restore needs --verify, and cannot be used with --list");
 	else if (option[OPTION_RESTORE] != NULL)
 		return backup_prove(arguments);
-	else if (option[OPTION_SKIP_FAILED_DDL] != NULL)
-		complain("--skip-failed-ddl needs --verify --restore");
 	else if (!reads)
 		return take_backup(session, arguments);
 	else if (!is_directory(arguments->words[0]))

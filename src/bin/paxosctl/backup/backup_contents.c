@@ -79,30 +79,6 @@ static struct state_hash take_hash_column(struct cursor *cursor)
 	return cursor->failed ? (struct state_hash){0, 0} : state_hash_from_bytes((const uint8_t *) bytes);
 }
 
-char *step_field(const char *bytes, uint32_t length, int number)
-{
-	struct row_reader reader;
-
-	if (!row_is_whole(bytes, length) || (reader = row_open(bytes)).n_columns <= number)
-		return copy_text("");
-	for (struct row_column column = row_next(&reader);; column = row_next(&reader))
-	{
-		if (number-- == 0)
-			return copy_bytes(column.bytes, column.length);
-	}
-}
-
-char *step_relation(const char *payload, uint32_t length)
-{
-	char *schema = step_field(payload, length, 0);
-	char *name = step_field(payload, length, 1);
-	char *qualified = format_text("%s.%s", schema, name);
-
-	free(schema);
-	free(name);
-	return qualified;
-}
-
 /* ---------------------------------------------------------------- the store's tables, as in catalog/snapshot_rows.c */
 
 static bool equals(const char *bytes, size_t length, const char *text)
@@ -201,8 +177,9 @@ static void add_store_rows(struct contents *contents, int table, struct cursor *
 	}
 }
 
-/* ---------------------------------------------------------------- tables of the multi-writer mode */
+/* ---------------------------------------------------------------- what the table engines of version 0.7.0 have left */
 
+/* A cluster that has left the engines keeps rows without a statement in its DDL history, which count in the state hash. */
 static void add_definition(struct contents *contents, bool has_inputs, struct cursor *cursor)
 {
 	uint64_t slot = take_number(cursor);
@@ -213,59 +190,22 @@ static void add_definition(struct contents *contents, bool has_inputs, struct cu
 	if (inputs != NULL)
 		hash = state_hash_bytes(hash.low, inputs, inputs_length);
 	contents->sum = state_hash_add(contents->sum, hash);
+	contents->has_tables |= cursor->left > 0 && !cursor->failed;
 }
 
-static bool table_matches(const struct contents *contents)
+bool operation_changes_tables(const struct operation *operation)
 {
-	return contents->table_rows_left == 0 &&
-		   (!contents->checks_table || (contents->table_hash_left.low | contents->table_hash_left.high) == 0);
+	const struct operation_type *type = operation_type(operation);
+
+	return (type->family == FAMILY_TABLES || type->family == FAMILY_STEPS) && type->writes;
 }
 
-static void begin_table(struct contents *contents, const SnapshotChunk *chunk, struct cursor *cursor)
+void complain_of_tables(const char *name)
 {
-	const uint8_t *hash;
-
-	contents->table_rows_left = take_number(cursor);
-	(void) take_number(cursor);
-	if ((hash = take(cursor, HASH_BYTES)) == NULL)
-		return;
-	contents->checks_table = chunk->table != SNAPSHOT_HASHED_OTHERWISE;
-	contents->table_hash_left = state_hash_from_bytes(hash);
-	contents->sum = state_hash_add(contents->sum, contents->table_hash_left);
-	texts_add(&contents->tables, copy_bytes((const char *) cursor->next, cursor->left));
-	free(contents->added);
-	contents->added = NULL;
-}
-
-static void set_added(struct contents *contents, struct cursor *cursor)
-{
-	cursor->failed |=
-		contents->added != NULL || !row_is_whole((const char *) cursor->next, (uint32_t) cursor->left);
-	if (!cursor->failed)
-		contents->added = memcpy(resize(NULL, cursor->left), cursor->next, cursor->left);
-}
-
-static void add_table_rows(struct contents *contents, struct cursor *cursor)
-{
-	cursor->failed |= contents->tables.count == 0;
-	while (cursor->left > 0 && !cursor->failed)
-	{
-		const char *table = contents->tables.item[contents->tables.count - 1];
-		uint32_t length;
-		const char *bytes = take_required_text(cursor, &length);
-		char *row;
-
-		cursor->failed = cursor->failed || !row_is_whole(bytes, length);
-		if (cursor->failed)
-			return;
-		row = memcpy(resize(NULL, length), bytes, length);
-		if (contents->added != NULL)
-			length = row_trim_added(row, contents->added);
-		contents->table_hash_left = state_hash_subtract(
-			contents->table_hash_left, row_hash(table, (uint32_t) strlen(table), row, length));
-		contents->table_rows_left--;
-		free(row);
-	}
+	complain("%s has tables that paxoskv 0.7.0 replicates\n"
+			 "DETAIL:  This version cannot restore them.\n"
+			 "HINT:  Convert it with paxoskv-convert.",
+			 name);
 }
 
 /* ---------------------------------------------------------------- chunks */
@@ -294,7 +234,7 @@ static void append_column(uint8_t **row, size_t *length, const char *text)
 	*length += ROW_COLUMN_BYTES + strlen(text);
 }
 
-uint8_t *manifest_encode(const struct texts *manifest, const char *omitted, size_t *length)
+uint8_t *manifest_encode(const struct texts *manifest, size_t *length)
 {
 	uint8_t *row = resize(NULL, ROW_HEADER_BYTES);
 	uint16_t columns = 0;
@@ -302,8 +242,6 @@ uint8_t *manifest_encode(const struct texts *manifest, const char *omitted, size
 	*length = ROW_HEADER_BYTES;
 	for (int i = 0; i + 1 < manifest->count; i += 2)
 	{
-		if (omitted != NULL && strcmp(manifest->item[i], omitted) == 0)
-			continue;
 		append_column(&row, length, manifest->item[i]);
 		append_column(&row, length, manifest->item[i + 1]);
 		columns += 2;
@@ -342,31 +280,21 @@ const char *contents_add(struct contents *contents, const SnapshotChunk *chunk, 
 		return (contents->chunks == 1 ? add_manifest : add_header)(contents, chunk, payload);
 	if (contents->is_complete)
 		return "A chunk follows its end marker.";
-	if (chunk->kind != CHUNK_ROWS && chunk->kind != CHUNK_ADDED && !table_matches(contents))
-		return "The rows of a table do not match that table's hash.";
 	switch (chunk->kind)
 	{
 		case CHUNK_ROWS:
-			if (chunk->table == SNAPSHOT_REPLICATED)
-				add_table_rows(contents, &cursor);
-			else
-				add_store_rows(contents, chunk->table, &cursor);
+			add_store_rows(contents, chunk->table, &cursor);
 			break;
 		case CHUNK_DEFINITION:
 		case CHUNK_DEFINITION_2:
 			add_definition(contents, chunk->kind == CHUNK_DEFINITION_2, &cursor);
 			break;
 		case CHUNK_TABLE:
-			begin_table(contents, chunk, &cursor);
-			break;
-		case CHUNK_ADDED:
-			set_added(contents, &cursor);
-			break;
+		case CHUNK_SEQUENCE:
 		case CHUNK_STEPS:
 		case CHUNK_QUEUED:
-			contents->steps_bytes += chunk->length;
+			contents->has_tables = true;
 			break;
-		case CHUNK_SEQUENCE:
 		case CHUNK_WRITES:
 			break;
 		case CHUNK_END:
@@ -374,7 +302,9 @@ const char *contents_add(struct contents *contents, const SnapshotChunk *chunk, 
 		default:
 			return "It has a chunk that does not belong in a backup.";
 	}
-	return cursor.failed ? MALFORMED : NULL;
+	return contents->has_tables ? "It has tables that paxoskv 0.7.0 replicates."
+		   : cursor.failed      ? MALFORMED
+								: NULL;
 }
 
 /* ---------------------------------------------------------------- the shards of a store */
@@ -416,6 +346,7 @@ const char *contents_add_to_stream(struct contents *store, uint32_t stream, cons
 	if (stream == 0 || stream > (uint32_t) store->n_shards)
 		return "A chunk belongs to none of its shards.";
 	problem = contents_add(&store->shards[stream - 1], chunk, payload);
+	store->has_tables |= store->shards[stream - 1].has_tables;
 	store->is_complete = true;
 	for (int i = 0; i < store->n_shards; i++)
 		store->is_complete &= store->shards[i].is_complete;
@@ -437,7 +368,10 @@ enum read_result contents_read(struct contents *contents, struct file_reader *re
 		problem = "It has no end marker.";
 	if (problem == NULL)
 		return result;
-	reader_reject(reader, problem);
+	if (contents->has_tables)
+		complain_of_tables(reader->name);
+	else
+		reader_reject(reader, problem);
 	return READ_FAILED;
 }
 
@@ -480,7 +414,5 @@ void contents_free(struct contents *contents)
 	free(contents->shards);
 	free(contents->hold);
 	texts_free(&contents->manifest);
-	texts_free(&contents->tables);
-	free(contents->added);
 	*contents = (struct contents){0};
 }

@@ -4,6 +4,8 @@
 #ifndef BACKUP_CONTENTS_H
 #define BACKUP_CONTENTS_H
 
+#include "libs/command/command.h"
+
 #include "backup_file.h"
 #include "memory.h"
 
@@ -13,12 +15,11 @@ struct contents
 	uint64_t chunks;
 	char cluster_id[CLUSTER_ID_DIGITS + 1]; /* set by contents_verify() */
 	bool is_complete;
+	bool has_tables;       /* of an engine of version 0.7.0, so the backup was not read to its end */
 	struct texts manifest; /* alternating names and values */
 	SnapshotHeader header; /* without its configuration and sessions */
 	uint64_t rows[SNAPSHOT_TABLES];
-	uint64_t users_keys;  /* outside of the partitions that paxoskv itself uses */
-	uint64_t steps_bytes; /* the objects and rows of primary mode, which the state hash does not cover */
-	struct texts tables;  /* of the multi-writer mode */
+	uint64_t users_keys; /* outside of the partitions that paxoskv itself uses */
 	struct state_hash sum;
 
 	struct contents *shards; /* the first shard comes first */
@@ -26,12 +27,6 @@ struct contents
 	const char *shard_name; /* in an element of "shards"; otherwise NULL */
 	bool is_shard;          /* its cluster was a shard, whether or not the backup has the others */
 	char *hold; /* the revision and value of SHARD_HOLD_PREPARES, which identify this backup; or NULL */
-
-	/* The multi-writer table whose rows are being read. */
-	bool checks_table;
-	uint64_t table_rows_left;
-	struct state_hash table_hash_left;
-	char *added;
 };
 
 /* Checks the next chunk.  Returns NULL, or a sentence that says what is wrong with it. */
@@ -53,12 +48,14 @@ bool contents_verify(struct contents *contents, const char *path);
 /* Returns the first value of that name in the manifest, or "". */
 const char *contents_field(const struct contents *contents, const char *name);
 
-/* Returns the payload of a manifest, without the fields named "omitted", which may be NULL.  The caller frees it. */
-uint8_t *manifest_encode(const struct texts *manifest, const char *omitted, size_t *length);
+/* Returns the payload of a manifest.  The caller frees it. */
+uint8_t *manifest_encode(const struct texts *manifest, size_t *length);
 
-/* Return a field of a step or "", and the qualified name in its first two fields.  The caller frees the results. */
-char *step_field(const char *bytes, uint32_t length, int number);
-char *step_relation(const char *payload, uint32_t length);
+/* Whether only a table engine of version 0.7.0 can apply that. */
+bool operation_changes_tables(const struct operation *operation);
+
+/* Reports that the file or archive has tables of an engine of version 0.7.0. */
+void complain_of_tables(const char *name);
 
 /* When the backup was taken, in microseconds since 1970. */
 int64_t contents_time(const struct contents *contents);

@@ -260,7 +260,7 @@ static bool write_manifest(const struct store_backup *backup, struct file_writer
 		texts_add(&manifest, copy_text("shard"));
 		texts_add(&manifest, copy_text(backup->sources[i].name));
 	}
-	row = manifest_encode(&manifest, NULL, &length);
+	row = manifest_encode(&manifest, &length);
 	texts_free(&manifest);
 	problem =
 		contents_add_to_stream(contents, 0, &(SnapshotChunk){.kind = CHUNK_MANIFEST, .length = length}, row);

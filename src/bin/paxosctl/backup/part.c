@@ -59,22 +59,6 @@ bool part_run(struct part *part, PGconn *server, char *sql)
 	return result != NULL;
 }
 
-const char *part_try(struct part *part, char *sql)
-{
-	const char *trouble = NULL;
-	PGresult *result;
-
-	/* The savepoint is a statement of its own, so that it also exists after a syntax error. */
-	PQclear(execute_cancelably(part->target, "SAVEPOINT attempt"));
-	result = execute_cancelably(part->target, part_keep(part, sql));
-	if (PQresultStatus(result) != PGRES_COMMAND_OK && PQresultStatus(result) != PGRES_TUPLES_OK)
-		trouble = part_keep(part, trouble_text(result, part->target));
-	PQclear(result);
-	PQclear(execute_cancelably(part->target,
-							   trouble != NULL ? "ROLLBACK TO attempt; RELEASE attempt" : "RELEASE attempt"));
-	return trouble;
-}
-
 const struct connection *part_target_cluster(const struct part *part)
 {
 	return part->first_shard.n_nodes > 0 ? &part->first_shard : &part->cluster;
@@ -82,33 +66,16 @@ const struct connection *part_target_cluster(const struct part *part)
 
 bool part_restore_scratch(struct part *part, struct scratch *scratch, const struct restore_plan *plan)
 {
-	return scratch_restore(scratch, plan,
-						   part->arguments->option[OPTION_INTO] == NULL ? part->superuser : NULL) &&
-		   part_run(part, scratch->server, copy_text(SESSION_SETTINGS));
-}
-
-const char *part_field(struct part *part, const PGresult *rows, int column)
-{
-	return PQgetisnull(rows, 0, column) ? NULL : part_keep(part, copy_text(PQgetvalue(rows, 0, column)));
-}
-
-static const char *value_on(struct part *part, PGconn *server, char *sql)
-{
-	PGresult *row = part_execute(server, part_keep(part, sql));
-	const char *value = row != NULL ? part_field(part, row, 0) : NULL;
-
-	PQclear(row);
-	return value;
+	return scratch_restore(scratch, plan) && part_run(part, scratch->server, copy_text(SESSION_SETTINGS));
 }
 
 const char *part_value_of(struct part *part, char *sql)
 {
-	return value_on(part, part->target, sql);
-}
+	PGresult *row = part_execute(part->target, part_keep(part, sql));
+	const char *value = row != NULL ? part_keep(part, copy_text(PQgetvalue(row, 0, 0))) : NULL;
 
-const char *part_value_in_backup(struct part *part, char *sql)
-{
-	return value_on(part, part->scratch.server, sql);
+	PQclear(row);
+	return value;
 }
 
 bool part_commit(struct part *part, char *sql)

@@ -13,8 +13,6 @@
 #include "request.h"
 #include "say.h"
 
-#define KEYS_TABLE "public.restored_keys"
-
 static const char *prefix_literal(struct part *part)
 {
 	return part_literal(part, option_or(part->arguments, OPTION_PREFIX, ""));
@@ -165,18 +163,13 @@ bool part_select_keys(struct part *part, struct restore_plan *plan)
 		return false;
 	part->all_keys = part->first_shard.n_nodes > 0 ? "pg_temp.present" : "paxoskv.kv";
 	part->current = selection(part, part->all_keys, covered);
-	part->key = "partition, key";
 	part->columns = "partition, key, value";
-	if (part->arguments->option[OPTION_INTO] == NULL)
+	if (!part->fills_table)
 		return true;
-	part->current = part->table = KEYS_TABLE;
-	part->scope =
-		part_format(part, "partition = %s AND starts_with(key, %s) AND (%s)",
-					part_literal(part, partition_of(part->arguments)), prefix_literal(part), covered);
-	part->others = "value, revision, written_at";
+	part->current = part_format(
+		part, "(SELECT * FROM " KEYS_TABLE " WHERE partition = %s AND starts_with(key, %s) AND (%s))",
+		part_literal(part, partition_of(part->arguments)), prefix_literal(part), covered);
 	part->columns = "partition, key, value, revision, written_at";
-	part->create = "CREATE TABLE " KEYS_TABLE " (partition text, key text, value text, revision bigint, "
-				   "written_at timestamptz, PRIMARY KEY (partition, key))";
 	return true;
 }
 
@@ -197,12 +190,11 @@ bool part_copy_ttls(struct part *part)
 bool part_read_current_keys(struct part *part)
 {
 	if (part->first_shard.n_nodes == 0)
-		return true;
-	return part_run(
-		part, part->target,
-		format_text(
-			"CREATE TEMP TABLE present AS SELECT * FROM %s.paxos_prefix(%s::text, NULL::bigint, %s::text, "
-			"'linearizable'::text); ANALYZE pg_temp.present",
-			part->first_shard.schema, prefix_literal(part),
-			part_literal(part, partition_of(part->arguments))));
+		return part_run(part, part->target, format_text("SELECT %s.paxos_sync()", part->cluster.schema));
+	return part_run(part, part->target,
+					format_text("SELECT %s.paxos_sync(); CREATE TEMP TABLE present AS SELECT * FROM "
+								"%s.paxos_prefix(%s::text, NULL::bigint, %s::text, "
+								"'linearizable'::text); ANALYZE pg_temp.present",
+								part->first_shard.schema, part->first_shard.schema, prefix_literal(part),
+								part_literal(part, partition_of(part->arguments))));
 }

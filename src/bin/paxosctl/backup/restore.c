@@ -128,14 +128,12 @@ bool restore_check_shards(const struct restore *restores, int count, const struc
 	return false;
 }
 
-/* An extension that has been dropped is needed only by statements that can be skipped. */
 static bool send_manifest(struct restore *restore, const struct contents *contents)
 {
 	const struct restore_plan *plan = restore->plan;
 	uint64_t highest = contents->header.slot > plan->highest ? contents->header.slot : plan->highest;
 	size_t length;
-	uint8_t *manifest =
-		manifest_encode(&contents->manifest, plan->skips_failed_ddl ? "past_extension" : NULL, &length);
+	uint8_t *manifest = manifest_encode(&contents->manifest, &length);
 	bool sent = begin(restore, manifest, length, highest);
 
 	free(manifest);
@@ -149,12 +147,9 @@ static bool send_chunk(struct restore *restore, const struct contents *contents,
 	const SnapshotChunk *chunk = &reader->chunk;
 	bool sent;
 
-	if (chunk->kind == CHUNK_MANIFEST || (chunk->kind == CHUNK_QUEUED && restore->plan->omits_queue))
+	if (chunk->kind == CHUNK_MANIFEST)
 		return true;
-	if ((chunk->kind == CHUNK_STEPS || chunk->kind == CHUNK_QUEUED) && restore->plan->skips_failed_ddl)
-		append_chunk(&restore->unsent, chunk->kind, SNAPSHOT_SKIP_ERRORS, reader->payload, chunk->length);
-	else
-		append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + chunk->length);
+	append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + chunk->length);
 	sent = chunk->kind == CHUNK_HEADER ? send_manifest(restore, contents) : send_if_full(restore);
 	if (!sent && restore->shard != NULL)
 		complain("could not restore shard \"%s\"", restore->shard);
@@ -207,8 +202,7 @@ static bool send_base(struct restore *restore)
 static bool send_entries(struct restore *restore)
 {
 	if (restore->entries.length > 0)
-		append_chunk(&restore->unsent, CHUNK_LOG, restore->plan->skips_failed_ddl ? SNAPSHOT_SKIP_ERRORS : 0,
-					 restore->entries.bytes, restore->entries.length);
+		append_chunk(&restore->unsent, CHUNK_LOG, 0, restore->entries.bytes, restore->entries.length);
 	restore->entries.length = 0;
 	return send_if_full(restore);
 }
@@ -285,42 +279,6 @@ static void wait_until_open(struct restore *restore)
 	remark("the cluster opens by itself once a majority of the nodes has the restored data");
 }
 
-/*
- * The worker commits on its own, so an error of the session does not prove that it has not.  A server before 0.6.0 does not mark the
- * worker's errors, but these classes can only be those: the session's own are about resources, cancellation, the system or the connection.
- */
-static bool has_worker_failed(const struct connection *connection)
-{
-	static const char *const classes[] = {"0A", "22", "23", "2B", "3F", "42", "55", "P0"};
-	const char *sqlstate = connection->sqlstate;
-
-	for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++)
-	{
-		if (strncmp(sqlstate, classes[i], 2) == 0 && strcmp(sqlstate, "42501") != 0)
-			return true;
-	}
-	return connection->has_restore_failed;
-}
-
-/* The start of our transaction tells the worker's records from earlier attempts'.  A statement is cut off before any password. */
-static void list_skipped(struct restore *restore)
-{
-	static const char list[] =
-		"SELECT CASE WHEN relation IS NOT NULL THEN count(*) || ' of the rows of table ' || relation"
-		" WHEN slot > 0 THEN 'the transaction of revision ' || slot ELSE 'a statement' END || ': ' ||"
-		" min(concat_ws(chr(10) || 'DETAIL:  ', data ->> 'error', substring(data ->> 'sql', '^[^''$\n]*')))"
-		" FROM paxoskv.displaced_rows WHERE displaced_at >= now() AND data ->> 'error' IS NOT NULL"
-		" GROUP BY relation, slot, CASE WHEN relation IS NULL THEN ctid END ORDER BY min(ctid)";
-	PGresult *rows;
-
-	PQclear(run(restore, (struct query){.text = "SET LOCAL search_path = pg_catalog, pg_temp"}, EFFECT_NONE));
-	rows = restore->status == EXIT_DONE ? run(restore, (struct query){.text = list}, EFFECT_NONE) : NULL;
-	for (int i = 0; i < PQntuples(rows); i++)
-		complain("WARNING:  skipped %s", PQgetvalue(rows, i, 0));
-	remark("whatever was skipped is in table paxoskv.displaced_rows on this node");
-	PQclear(rows);
-}
-
 /* The base backup cannot tell, because a cluster can become a shard in the archived log that follows it. */
 static void find_restored_shard(struct restore *restore)
 {
@@ -328,8 +286,6 @@ static void find_restored_shard(struct restore *restore)
 										  .keeps_interrupt = true};
 	PGresult *row;
 
-	if (!server_supports_shards(&restore->connection))
-		return;
 	row = ask_silently(&restore->connection, &find, timeout_of(restore->arguments));
 	if (PQntuples(row) > 0 || restore->shard != NULL)
 		restore->restored_shard = copy_text(restore->shard != NULL ? restore->shard : PQgetvalue(row, 0, 0));
@@ -345,15 +301,11 @@ static void print_result(const struct restore *restore, const char *slot, const 
 		printf("restored revision %s, state hash %s\n", slot, hash);
 	if (restore->restored_shard == NULL)
 		remark("revisions continue after %" PRIu64, restore->new_base);
-	if (restore->plan->skips_failed_ddl)
-		remark("the server log has a warning for each statement that was skipped");
 }
 
 bool restore_finish(struct restore *restore)
 {
-	static const struct query finish = {
-		.text = "SELECT revision, state_hash, pg_catalog.to_regclass('paxoskv.displaced_rows') FROM "
-				"@paxos_restore_finish()"};
+	static const struct query finish = {.text = "SELECT revision, state_hash FROM @paxos_restore_finish()"};
 	PGresult *row;
 
 	if (!send_unsent(restore, EFFECT_NONE))
@@ -363,11 +315,10 @@ bool restore_finish(struct restore *restore)
 	progress_end();
 	if (row == NULL)
 	{
-		restore->status = has_worker_failed(&restore->connection) ? EXIT_NOT_DONE : EXIT_UNKNOWN;
+		/* The worker commits on its own, so only its own error proves that it has not. */
+		restore->status = restore->connection.has_restore_failed ? EXIT_NOT_DONE : EXIT_UNKNOWN;
 		return false;
 	}
-	if (restore->plan->skips_failed_ddl && !restore->is_private && !PQgetisnull(row, 0, 2))
-		list_skipped(restore);
 	PQclear(run(restore, (struct query){.text = "COMMIT"}, EFFECT_NONE));
 	wait_until_open(restore);
 	if (!restore->is_private)
@@ -477,8 +428,8 @@ static bool restore_cluster(struct restore *restore, struct restore_plan *plan)
 enum exit_status run_restore(struct session *session, const struct arguments *arguments)
 {
 	const char *const *option = arguments->option;
-	bool is_partial = option[OPTION_PARTITION] != NULL || option[OPTION_PREFIX] != NULL ||
-					  option[OPTION_TABLE] != NULL || option[OPTION_INTO] != NULL;
+	bool is_partial =
+		option[OPTION_PARTITION] != NULL || option[OPTION_PREFIX] != NULL || option[OPTION_INTO] != NULL;
 	bool cancels = option[OPTION_CANCEL] != NULL;
 	struct restore_plan plan = {0};
 	struct restore restore = {.arguments = arguments,
@@ -487,9 +438,9 @@ enum exit_status run_restore(struct session *session, const struct arguments *ar
 							  .connection = connection_duplicate(&session->connection, STREAMING_OPTIONS)};
 	bool done = false;
 
-	if (cancels && (arguments->count > 0 || is_partial || option[OPTION_DRY_RUN] != NULL ||
-					restore.shard != NULL || option[OPTION_TO_REVISION] != NULL ||
-					option[OPTION_TO_TIME] != NULL || option[OPTION_SKIP_FAILED_DDL] != NULL))
+	if (cancels &&
+		(arguments->count > 0 || is_partial || option[OPTION_DRY_RUN] != NULL || restore.shard != NULL ||
+		 option[OPTION_TO_REVISION] != NULL || option[OPTION_TO_TIME] != NULL))
 		complain("--cancel cannot be used with a backup or with other options of restore");
 	else if (cancels)
 		done = send_empty_state(&restore) && restore_finish(&restore);

@@ -63,7 +63,7 @@ enum exit_status restore_shards(struct session *session, const struct arguments 
 
 /* ---- restore_part.c */
 
-/* Brings back what --partition, --prefix or --table selects. */
+/* Brings back what --partition and --prefix select. */
 enum exit_status restore_part(struct session *session, const struct arguments *arguments);
 
 #endif /* RESTORE_H */

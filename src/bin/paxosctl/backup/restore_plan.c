@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libs/command/command.h"
 #include "paxos/entry.h"
 
 #include "backup_contents.h"
@@ -31,6 +32,20 @@ enum visit plan_walk_log(const struct restore_plan *plan, entry_visitor visitor,
 	return archive_walk(&plan->archive, plan->contents.cluster_id, plan->base_revision + 1, visitor, context);
 }
 
+static bool changes_tables(const struct paxos_entry *entry)
+{
+	struct command_reader reader;
+	struct operation operation;
+	const char *what;
+
+	if (entry_check(entry, &what) != DECODE_OK || command_open(&reader, entry) != DECODE_OK)
+		return false;
+	while (command_next(&reader, &operation) == DECODE_OK)
+		if (operation_changes_tables(&operation))
+			return true;
+	return false;
+}
+
 /* As in PostgreSQL's recovery, the first command that is later than the target time ends the replay. */
 static enum visit advance(void *context, uint64_t revision, const struct paxos_entry *entry)
 {
@@ -49,6 +64,11 @@ static enum visit advance(void *context, uint64_t revision, const struct paxos_e
 		/* A command that trims a history has the date of the changes that it deletes. */
 		if (header.origin_time_us > target->plan->time_us)
 			target->plan->time_us = header.origin_time_us;
+	}
+	if (changes_tables(entry))
+	{
+		complain_of_tables("the archive");
+		return VISIT_FAILED;
 	}
 	target->plan->revision = revision;
 	target->plan->log_bytes += entry->length;
@@ -138,13 +158,6 @@ static void describe_base(struct restore_plan *plan, const struct contents *cont
 {
 	plan->revision = plan->base_revision = contents->header.slot;
 	plan->time_us = contents_time(contents);
-	snprintf(plan->locale, sizeof plan->locale, "%s", contents_field(contents, "locale"));
-	snprintf(plan->ctype, sizeof plan->ctype, "%s", contents_field(contents, "ctype"));
-	snprintf(plan->locale_provider, sizeof plan->locale_provider, "%s",
-			 contents_field(contents, "locale_provider"));
-	snprintf(plan->provider_locale, sizeof plan->provider_locale, "%s",
-			 contents_field(contents, "provider_locale"));
-	snprintf(plan->functions_in, sizeof plan->functions_in, "%s", contents_field(contents, "functions_in"));
 }
 
 static bool verify_base(struct restore_plan *plan)
@@ -190,7 +203,6 @@ bool plan_restore(struct restore_plan *plan, const struct arguments *arguments)
 	struct target target = {NO_REVISION, NO_TIME, plan};
 	const char *source = arguments->words[0];
 
-	plan->skips_failed_ddl = arguments->option[OPTION_SKIP_FAILED_DDL] != NULL;
 	if (!parse_target(arguments, &target))
 		return false;
 	if (is_directory(source))

@@ -8,28 +8,18 @@
 #include "arguments.h"
 #include "backup_contents.h"
 
-#define NAME_BYTES 128
-
 /* Zero-initialize it, and release it with plan_free(). */
 struct restore_plan
 {
 	struct archive archive; /* empty if a single file is restored */
 	const char *base_path;
 	struct contents contents; /* of the base backup; empty for a pipe */
-	const char *shard; /* in the backup of a sharded store, the one that the remaining fields describe */
-	/* From the manifest; "" if it lacks them. */
-	char locale[NAME_BYTES];
-	char ctype[NAME_BYTES];
-	char locale_provider[NAME_BYTES];
-	char provider_locale[NAME_BYTES];
-	char functions_in[NAME_BYTES]; /* the schema of the extension */
-	uint64_t base_revision;        /* 0 for a pipe, which cannot be read ahead */
-	uint64_t revision;             /* to be restored */
-	int64_t time_us;               /* of the last command through that revision, or of the base backup */
-	uint64_t log_bytes;            /* to be replayed */
-	uint64_t highest;              /* the highest revision that is known to have been used */
-	bool skips_failed_ddl;
-	bool omits_queue; /* the base backup's replay queue is not restored */
+	const char *shard;      /* in the backup of a sharded store, the one that the remaining fields describe */
+	uint64_t base_revision; /* 0 for a pipe, which cannot be read ahead */
+	uint64_t revision;      /* to be restored */
+	int64_t time_us;        /* of the last command through that revision, or of the base backup */
+	uint64_t log_bytes;     /* to be replayed */
+	uint64_t highest;       /* the highest revision that is known to have been used */
 };
 
 /* Returns false if it has reported an error. */

@@ -54,8 +54,6 @@ static char *identify_node(struct store_restore *store, struct connection *conne
 		complain("must be superuser to restore a backup");
 	else if (PQgetisnull(row, 0, 0) && synced != EXIT_DONE)
 		complain("a node belongs to no cluster yet\nHINT:  See \"paxosctl status\".");
-	else if (!server_supports_shards(connection))
-		complain("paxoskv %s on this server does not support shards", connection->version);
 	else
 		id = copy_text(PQgetvalue(row, 0, PQgetisnull(row, 0, 0) ? 2 : 0));
 	PQclear(row);

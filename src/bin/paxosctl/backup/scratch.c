@@ -1,5 +1,5 @@
 /*
- * scratch.c - sets up a temporary server, restores a backup into it, and dumps its tables.
+ * scratch.c - sets up a temporary server, and restores a backup into it.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,7 +17,6 @@
 
 #include "backup.h"
 #include "child.h"
-#include "frozen/inventory.h"
 #include "restore.h"
 #include "say.h"
 #include "scratch.h"
@@ -28,18 +27,6 @@
 #define OPEN_DIRECTORIES 16
 /* The catalogs, and the first segments of the WAL and of the log. */
 #define EMPTY_SERVER_MB 100
-
-/* Extensions that cannot be created unless they are preloaded, and the settings that keep them from running jobs. */
-static const struct
-{
-	const char *name;
-	const char *settings;
-} preloaded[] = {
-	{"pg_cron", "cron.max_running_jobs = 0\ncron.log_run = off"},
-	{"pg_squeeze", ""},
-	{"pgaudit", ""},
-	{"timescaledb", "timescaledb.max_background_workers = 0\ntimescaledb.telemetry_level = off"},
-};
 
 /* libpq's variables describe the user's cluster, and must not redirect a connection that is meant for the scratch server. */
 static char **hide_libpq_variables(void)
@@ -149,87 +136,15 @@ static bool check_space(const struct scratch *scratch, const struct contents *ba
 	return false;
 }
 
-static bool run_initdb(const struct scratch *scratch, const struct restore_plan *plan, const char *superuser)
-{
-	bool is_icu = plan->locale_provider[0] == 'i';
-	/* For libc, this ends the list. */
-	const char *provider = is_icu                            ? "--locale-provider=icu"
-						   : plan->locale_provider[0] == 'b' ? "--locale-provider=builtin"
-															 : NULL;
-	const char *const words[] = {"initdb",
-								 "--no-sync",
-								 "--auth=trust",
-								 "--encoding=UTF8",
-								 "--username",
-								 superuser,
-								 "--pgdata",
-								 scratch->directory,
-								 "--locale",
-								 plan->locale,
-								 "--lc-ctype",
-								 plan->ctype[0] != '\0' ? plan->ctype : plan->locale,
-								 provider,
-								 is_icu ? "--icu-locale" : "--builtin-locale",
-								 plan->provider_locale,
-								 NULL};
-
-	return run_program(scratch, words);
-}
-
-/* An installation can have been moved as a whole, so the path is relative to its programs. */
-static bool has_library(const struct scratch *scratch, const char *name)
-{
-	char *path = format_text("%s/" SERVER_LIBRARIES "/%s.so", scratch->programs, name);
-	bool exists = access(path, R_OK) == 0;
-
-	free(path);
-	return exists;
-}
-
-/* The manifest does not list what queued or archived transactions create, so every such extension that is installed is preloaded. */
-static bool configure_libraries(const struct scratch *scratch)
-{
-	char *path = format_text("%s/postgresql.conf", scratch->directory);
-	char *libraries = copy_text("paxoskv");
-	FILE *file = fopen(path, "ae");
-	bool written = file != NULL;
-
-	for (size_t i = 0; written && i < sizeof preloaded / sizeof preloaded[0]; i++)
-	{
-		char *shorter = libraries;
-
-		if (!has_library(scratch, preloaded[i].name))
-			continue;
-		written = fprintf(file, "%s\n", preloaded[i].settings) > 0;
-		libraries = format_text("%s,%s", shorter, preloaded[i].name);
-		free(shorter);
-	}
-	written = written && fprintf(file, "shared_preload_libraries = '%s'\n", libraries) > 0;
-	if (file != NULL && fclose(file) != 0)
-		written = false;
-	if (!written)
-		complain("could not write to file \"%s\": %s", path, strerror(errno));
-	free(libraries);
-	free(path);
-	return written;
-}
-
-/* Shows the server's messages that begin with the prefix, along with their details. */
-static void show_messages(const struct scratch *scratch, const char *prefix)
+static void show_log(const struct scratch *scratch)
 {
 	char *path = format_text("%s/" SERVER_LOG, scratch->directory);
 	FILE *file = fopen(path, "re");
-	bool is_shown = false;
 	char *line = NULL;
 	size_t size = 0;
 
 	while (file != NULL && getline(&line, &size, file) > 0)
-	{
-		if (line[0] != '\t' && strstr(line, "DETAIL:") != line && strstr(line, "CONTEXT:") != line)
-			is_shown = strstr(line, prefix) == line;
-		if (is_shown)
-			complain("temporary server: %.*s", (int) strcspn(line, "\n"), line);
-	}
+		complain("temporary server: %.*s", (int) strcspn(line, "\n"), line);
 	if (file != NULL)
 		fclose(file);
 	free(line);
@@ -270,7 +185,7 @@ static bool start_server(struct scratch *scratch)
 									"5432",
 									"--listen_addresses=",
 									"--max_worker_processes=24",
-									"--max_locks_per_transaction=512",
+									"--shared_preload_libraries=paxoskv",
 									"--paxoskv.verify_interval=0",
 									"--paxoskv.node_id=1",
 									"--paxoskv.commit_timeout=1h",
@@ -286,7 +201,7 @@ static bool start_server(struct scratch *scratch)
 			return false;
 		if (scratch->postmaster < 0 || waitpid(scratch->postmaster, NULL, WNOHANG) != 0)
 		{
-			show_messages(scratch, "");
+			show_log(scratch);
 			complain("the temporary server did not start\nHINT:  paxoskv must be installed for the "
 					 "PostgreSQL in \"%s\".",
 					 scratch->programs);
@@ -297,58 +212,28 @@ static bool start_server(struct scratch *scratch)
 	return true;
 }
 
-/* The backup's DDL can refer to the extension's functions, so they must be in the same schema as they were. */
-static bool create_extension(struct scratch *scratch, const char *schema)
+static bool create_extension(struct scratch *scratch)
 {
 	PGresult *result;
-	char *quoted;
-	char *sql;
 	bool created;
 
 	scratch->server = PQconnectdb(scratch->conninfo);
-	if (schema[0] == '\0')
-		schema = "public";
-	quoted = PQescapeIdentifier(scratch->server, schema, strlen(schema));
-	if (quoted != NULL && strcmp(schema, "public") != 0 && strcmp(schema, "pg_catalog") != 0)
-		sql = format_text("CREATE SCHEMA %s; CREATE EXTENSION paxoskv SCHEMA %s", quoted, quoted);
-	else
-		sql = format_text("CREATE EXTENSION paxoskv SCHEMA %s", quoted != NULL ? quoted : "");
-	result = PQexec(scratch->server, sql);
+	result = PQexec(scratch->server, "CREATE EXTENSION paxoskv");
 	if (!(created = PQresultStatus(result) == PGRES_COMMAND_OK))
 		complain("could not set up the temporary server: %s", PQerrorMessage(scratch->server));
 	PQclear(result);
-	scratch->schema = copy_text(quoted != NULL ? quoted : "");
-	PQfreemem(quoted);
-	free(sql);
 	return created;
 }
 
-/* Every statement of primary mode has the name.  The caller frees the result. */
-static char *read_superuser(const struct restore_plan *plan)
+static bool run_initdb(const struct scratch *scratch)
 {
-	const struct contents *base = plan_base(plan);
-	uint32_t stream = plan->shard != NULL ? (uint32_t) (base - plan->contents.shards) + 1 : 0;
-	struct file_reader *reader = base->steps_bytes > 0 ? reader_open(plan->base_path, FILE_BACKUP) : NULL;
-	struct inventory inventory = {0};
-	char *name;
-
-	while (reader != NULL && inventory.superuser == NULL && !interrupt_came() &&
-		   reader_next(reader) == READ_CHUNK)
-	{
-		if (reader->stream == stream)
-			inventory_add(&inventory, &reader->chunk, reader->payload);
-	}
-	if (reader != NULL)
-		reader_close(reader);
-	name = copy_text(inventory.superuser != NULL ? inventory.superuser : "postgres");
-	inventory_free(&inventory);
-	return name;
+	return run_program(scratch, (const char *[]){"initdb", "--no-sync", "--auth=trust", "--encoding=UTF8",
+												 "--no-locale", "--username=postgres", "--pgdata",
+												 scratch->directory, NULL});
 }
 
-bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, const char *superuser)
+bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan)
 {
-	char *name = superuser != NULL ? copy_text(superuser) : read_superuser(plan);
-	char *user = escape_quotes(name, '\'');
 	char **variables = hide_libpq_variables();
 	struct arguments arguments = {.option[OPTION_NO_PASSWORD] = ""};
 	struct connection connection = {0};
@@ -359,142 +244,15 @@ bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, c
 		char *host = escape_quotes(scratch->directory, '\'');
 
 		arguments.option[OPTION_DBNAME] = scratch->conninfo =
-			format_text("host='%s' port=5432 dbname=postgres user='%s' client_encoding=UTF8 options='%s'",
-						host, user, STREAMING_OPTIONS);
+			format_text("host='%s' port=5432 dbname=postgres user=postgres client_encoding=UTF8 options='%s'",
+						host, STREAMING_OPTIONS);
 		free(host);
 	}
-	scratch->is_set_up = restored && run_initdb(scratch, plan, name) && configure_libraries(scratch) &&
-						 start_server(scratch) && create_extension(scratch, plan->functions_in) &&
-						 connection_prepare(&connection, &arguments);
+	scratch->is_set_up = restored && run_initdb(scratch) && start_server(scratch) &&
+						 create_extension(scratch) && connection_prepare(&connection, &arguments);
 	restored = scratch->is_set_up && restore_privately(&connection, &arguments, plan);
-	/* Only these warnings tell which statements were skipped, and the log is about to be removed. */
-	if (scratch->is_set_up)
-		show_messages(scratch, "WARNING:");
 	restore_variables(variables);
-	free(name);
-	free(user);
 	return restored;
-}
-
-/* Newer versions of pg_dump wrap their script in two psql commands, which a server would reject. */
-static void blank_psql_commands(char *script)
-{
-	char *first = strstr(script, "\n\\restrict ");
-	char *last = NULL;
-
-	for (char *at = script; first != NULL && (at = strstr(at, "\n\\unrestrict ")) != NULL; at++)
-		last = at;
-	if (last == NULL)
-		return;
-	memcpy(first + 1, "--", 2);
-	memcpy(last + 1, "--", 2);
-}
-
-static bool run_pg_dump(const struct scratch *scratch, const PGresult *quoted_names, bool is_complete,
-						const char *path)
-{
-	const char *const fixed[] = {"pg_dump", "--schema-only", "--format=custom", "--no-sync", "--file",
-								 path,      "--dbname",      scratch->conninfo};
-	size_t count = sizeof fixed / sizeof fixed[0];
-	const char **words =
-		require_memory(calloc(count + 2 * (size_t) PQntuples(quoted_names) + 4, sizeof *words));
-	bool dumped;
-
-	memcpy(words, fixed, sizeof fixed);
-	for (int i = 0; i < PQntuples(quoted_names); i++)
-	{
-		words[count++] = "--table";
-		words[count++] = PQgetvalue(quoted_names, i, 0);
-	}
-	if (!is_complete)
-	{
-		words[count++] = "--section=pre-data";
-		words[count] = "--no-privileges";
-	}
-	dumped = run_program(scratch, words);
-	free(words);
-	return dumped;
-}
-
-static char *read_output(const char *path)
-{
-	FILE *file = fopen(path, "re");
-	char *text = file != NULL ? read_whole_file(file) : NULL;
-
-	if (text == NULL)
-		complain("could not read file \"%s\": %s", path, strerror(errno));
-	if (file != NULL)
-		fclose(file);
-	return text;
-}
-
-/* A line of "pg_restore --list" has the entry's number, the OIDs of its catalog and object, and its type.  An attachment has no OIDs. */
-static bool is_entry(const char *line, const char *type)
-{
-	const char *oids = line + strspn(line, "0123456789;");
-
-	return (strncmp(oids, " 0 0 ", strlen(" 0 0 ")) == 0) == (strstr(type, "ATTACH") != NULL) &&
-		   strncmp(oids + strspn(oids, "0123456789 "), type, strlen(type)) == 0;
-}
-
-/*
- * pg_dump attaches a partition before it creates its indexes, but a parent that already exists would then have created them too.  If
- * the indexes come first, attaching the partition attaches them as well.
- */
-static bool attach_after_indexes(const char *path)
-{
-	char *list = read_output(path);
-	struct texts lines = {0};
-	int last = 0;
-	FILE *file;
-	bool written;
-
-	if (list == NULL)
-		return false;
-	for (char *rest = list, *line; (line = strsep(&rest, "\n")) != NULL;)
-	{
-		if (is_entry(line, "TABLE ATTACH ") || is_entry(line, "INDEX ") || is_entry(line, "CONSTRAINT "))
-			last = lines.count;
-		if (!is_entry(line, "INDEX ATTACH "))
-			texts_add(&lines, copy_text(line));
-	}
-	written = (file = fopen(path, "we")) != NULL;
-	for (int pass = 0; pass < 2; pass++)
-	{
-		for (int i = 0; written && i < lines.count; i++)
-		{
-			if ((i > last || is_entry(lines.item[i], "TABLE ATTACH ")) == (pass == 1))
-				written = fprintf(file, "%s\n", lines.item[i]) > 0;
-		}
-	}
-	if (file != NULL && fclose(file) != 0)
-		written = false;
-	if (!written)
-		complain("could not write to file \"%s\": %s", path, strerror(errno));
-	texts_free(&lines);
-	free(list);
-	return written;
-}
-
-char *scratch_dump_tables(const struct scratch *scratch, const PGresult *quoted_names, bool is_complete)
-{
-	char *dump = format_text("%s/tables.dump", scratch->directory);
-	char *list = format_text("%s/tables.list", scratch->directory);
-	char *sql = format_text("%s/tables.sql", scratch->directory);
-	const char *const write_list[] = {"pg_restore", "--list", "--file", list, dump, NULL};
-	const char *const write_sql[] = {
-		"pg_restore", "--use-list", list, "--file", sql, dump, is_complete ? NULL : "--no-owner", NULL};
-	char **variables = hide_libpq_variables();
-	char *script = NULL;
-
-	if (run_pg_dump(scratch, quoted_names, is_complete, dump) && run_program(scratch, write_list) &&
-		attach_after_indexes(list) && run_program(scratch, write_sql) && (script = read_output(sql)) != NULL)
-		blank_psql_commands(script);
-	restore_variables(variables);
-	free(dump);
-	free(list);
-	free(sql);
-	return script;
 }
 
 static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *position)
@@ -516,5 +274,4 @@ void scratch_remove(struct scratch *scratch)
 	free(scratch->directory);
 	free(scratch->programs);
 	free(scratch->conninfo);
-	free(scratch->schema);
 }

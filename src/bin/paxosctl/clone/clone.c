@@ -155,8 +155,8 @@ static const struct statement node_state = {
 			 " leader_id IS NOT NULL AND EXISTS (SELECT FROM paxoskv.nodes WHERE self AND state "
 			 "OPERATOR(pg_catalog.<>) 'copying'),"
 			 " greatest(chosen_slot, (SELECT pg_catalog.max(n.applied_slot) FROM paxoskv.nodes AS n))"
-			 "  OPERATOR(pg_catalog.-) applied_slot OPERATOR(pg_catalog.+) coalesce(replay_lag, 0),"
-			 " coalesce(replay_error, detail) FROM @paxos_status()"},
+			 "  OPERATOR(pg_catalog.-) applied_slot,"
+			 " detail FROM @paxos_status()"},
 	.keeps_interrupt = true};
 
 /* A linearizable read proves that apply and replay have caught up.  Until then its errors are expected, and not reported. */

@@ -328,17 +328,13 @@ static void check_all_databases(struct survey *survey)
 	}
 }
 
-/* Outside physical mode, the server creates one database, and gets only the replicated objects in that. */
+/* Outside physical mode, the server creates only the database for the keys. */
 static void check_replicated_database(struct survey *survey)
 {
 	struct connection *member = &survey->setup->member;
 
 	check_collations(survey, sql_rows(member, "SELECT 'its database', datcollate, datctype, NULL, NULL FROM "
 											  "pg_database WHERE datname = current_database()"));
-	check_extensions(survey,
-					 sql_rows(member, "SELECT extname, extversion FROM pg_extension WHERE ('e', extname) IN "
-									  "(TABLE paxoskv.replicated_objects)"),
-					 "its replicated schemas");
 }
 
 void dependencies_check(struct setup *setup, const struct node_spec *node)

@@ -34,7 +34,7 @@ static const char *choose_database(struct setup *setup)
 	if (setup->arguments->option[OPTION_DBNAME] == NULL && strcmp(named, "postgres") == 0)
 	{
 		if (configured[0] == '\0' && others[0] != '\0' && !is_physical(setup))
-			setup_fail("only one database can be replicated, and this server has several: postgres, "
+			setup_fail("the keys belong to one database, and this server has several: postgres, "
 					   "%s\nHINT:  Choose one with --dbname.",
 					   others);
 		return configured[0] != '\0' ? configured : named;
@@ -72,14 +72,9 @@ static void plan_database(struct setup *setup, const char *database)
 		&setup->local, "SELECT pg_encoding_to_char(encoding) FROM pg_database WHERE datname = $1", database);
 
 	if (encoding[0] == '\0')
-	{
 		plan_statement(
 			setup, keep_format("CREATE DATABASE %s TEMPLATE template0 ENCODING 'UTF8'", quote_name(database)),
 			keep_format("create the database %s", quote_name(database)));
-		plan_statement(setup,
-					   keep_format("COMMENT ON DATABASE %s IS " NEW_DATABASE_COMMENT, quote_name(database)),
-					   "give it a comment that marks it as new");
-	}
 	else if (strcmp(encoding, "UTF8") != 0)
 		setup_fail("database \"%s\" has the encoding %s, but paxoskv needs UTF8\nHINT:  Name a new database "
 				   "with --dbname, and restore any data into that.",

@@ -81,21 +81,6 @@ static void check_versions(struct setup *setup)
 				   setup->member.version);
 }
 
-static void warn_about_roles(struct setup *setup)
-{
-	const char *roles = sql_value(
-		&setup->member, "SELECT ARRAY(SELECT name FROM paxoskv.replicated_objects WHERE kind = 'r')");
-
-	roles = sql_value(&setup->local,
-					  "SELECT string_agg(quote_ident(rolname), ', ') FROM pg_roles WHERE rolname = ANY "
-					  "($1::name[]) AND rolname !~ '^paxoskv_'",
-					  roles);
-	if (roles[0] != '\0')
-		complain("WARNING:  the cluster's roles will overwrite these on this server, including their "
-				 "passwords: %s",
-				 roles);
-}
-
 /* A new server looks like the remedy for a lost one, but it takes a majority to admit it. */
 static void check_majority(struct setup *setup)
 {
@@ -374,8 +359,6 @@ static enum exit_status join_new_server(struct setup *setup, struct node_spec no
 	node.members = check_members(setup, node.address);
 	if (node.is_physical)
 		standby_check(setup, &node);
-	else
-		warn_about_roles(setup);
 	dependencies_check(setup, &node);
 	make_plan(setup, &node);
 	network_check_own(setup, node.address);

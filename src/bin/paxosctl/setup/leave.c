@@ -33,12 +33,6 @@ static void check_keeping(struct setup *setup, const struct departure *departure
 					"SELECT state IN ('active', 'leaving') AND shards > 1 FROM paxoskv.stat_shard"))
 		setup_fail("this cluster is one of several shards\nHINT:  First move its keys away, with \"paxosctl "
 				   "shards remove\".");
-	if (!departure->is_physical &&
-		sql_is_true(&setup->local, "SELECT true FROM pg_tables WHERE schemaname = 'replicated'"
-								   " AND schemaname NOT IN (SELECT name FROM paxoskv.schemas) LIMIT 1"))
-		setup_fail("the multi-writer tables would no longer accept writes\n"
-				   "HINT:  First move them to primary mode, with \"paxosctl replicate replicated\", or add "
-				   "--force.");
 }
 
 /* Without a majority, nothing rules out that the other nodes are serving, or have later commits. */
@@ -124,20 +118,17 @@ static void take_over(struct setup *setup, const struct departure *departure)
 	if (primary[0] != '\0')
 	{
 		(void) sql_rows(local, "SELECT @paxos_transfer_primary($1::int)", departure->id);
-		/* The session has begun on a secondary. */
+		/* The session has begun on a standby. */
 		connection_leave(local, NULL);
-		if (departure->is_physical)
-			await_no_row(local,
-						 "SELECT FROM paxoskv.stat_physical WHERE node_id = $1::int AND state <> 'streaming'",
-						 primary);
+		await_no_row(local,
+					 "SELECT FROM paxoskv.stat_physical WHERE node_id = $1::int AND state <> 'streaming'",
+					 primary);
 	}
 	(void) sql_rows(
 		local,
 		"SELECT @paxos_set_nodes(node_id || '=' || address, NULL::interval, NULL::text) FROM paxoskv.nodes"
 		" WHERE self AND EXISTS (SELECT FROM paxoskv.nodes WHERE NOT self AND state <> 'leaving')");
 	await_no_row(local, "SELECT FROM paxoskv.nodes WHERE node_id <> $1::int AND connected", departure->id);
-	if (!departure->is_physical && sql_is_true(local, "SELECT EXISTS (TABLE paxoskv.schemas)"))
-		(void) sql_rows(local, "SELECT @paxos_stop_replicating(NULL::name)");
 }
 
 /* In physical mode only the primary can record the removal.  If that is this node, it then hands over and restarts, which ends the call. */

@@ -95,16 +95,14 @@ void setup_pause(void)
 		setup_fail("canceled");
 }
 
-/* With --role, standard output is reserved for the connection string. */
 void setup_print(const char *format, ...)
 {
-	FILE *output = run.setup.arguments->option[OPTION_ROLE] != NULL ? stderr : stdout;
 	va_list arguments;
 
 	va_start(arguments, format);
-	fprintf(output, "%s\n", keep_text(escape_controls(keep_formatted(format, arguments), "\n\t")));
+	printf("%s\n", keep_text(escape_controls(keep_formatted(format, arguments), "\n\t")));
 	va_end(arguments);
-	fflush(output);
+	fflush(stdout);
 }
 
 /* ---------------------------------------------------------------- text */

@@ -114,8 +114,7 @@ static void connect_locally(struct setup *setup)
 	struct connection *local = &setup->local;
 	const char *host;
 
-	*local =
-		connection_duplicate(&setup->session->connection, SESSION_OPTIONS " -c paxoskv.new_objects=local");
+	*local = connection_duplicate(&setup->session->connection, SESSION_OPTIONS);
 	local->accepts_plain_server = local->lifts_transaction_timeout = true;
 	host = local->nodes[0].host != NULL ? local->nodes[0].host : local->nodes[0].hostaddr;
 	if (local->n_nodes > 1 || (host != NULL && host[0] != '/' && !host_is_loopback(host)))

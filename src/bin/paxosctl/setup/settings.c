@@ -562,11 +562,9 @@ void settings_plan_node(struct setup *setup, const struct node_spec *node)
 	plan_restart_setting(setup, node, "paxoskv.listen", address_text(listen));
 	if (node->is_physical)
 		plan_restart_setting(setup, node, "paxoskv.physical", "on");
-	plan_copy(setup, node, "paxoskv.relay_roles",
-			  shared_roles != NULL ? shared_roles
-			  : node->members != NULL || node->is_physical
-				  ? node->relay_roles
-				  : with_item(node->relay_roles, "+" APPLICATION_ROLE));
+	if (node->is_physical)
+		plan_copy(setup, node, "paxoskv.relay_roles",
+				  shared_roles != NULL ? shared_roles : node->relay_roles);
 	if (node->secret != NULL)
 		plan_path_setting(setup, "paxoskv.secret_file", local_credential(setup, "secret"));
 	plan_server_settings(setup, node);

@@ -1,5 +1,5 @@
 /*
- * setup.h - the parts of "paxosctl init", "join", "replicate --role", "renew" and "leave".
+ * setup.h - the parts of "paxosctl init", "join", "renew" and "leave".
  *
  * Each command first checks what it can, and collects its changes in a plan.  A plan has only what is still missing, so repeating a
  * command resumes it.  From the top down, a file calls only those below it:
@@ -39,8 +39,6 @@
 #define CREDENTIALS_DIRECTORY "paxoskv_credentials"
 /* Inside a data directory, the secrets are in this subdirectory of that, because pg_basebackup and pgBackRest skip such names. */
 #define PRIVATE_DIRECTORY "pgsql_tmp_private"
-/* "init" marks a database that it creates with this, so that "replicate --role" may give it to the application. */
-#define NEW_DATABASE_COMMENT "'created by paxosctl init'"
 /* The partition in which joining servers reserve their node IDs. */
 #define RESERVATIONS "'paxosctl_joins'::text"
 /* A regular expression for the settings that name a file or directory. */
@@ -189,7 +187,7 @@ void local_open(struct setup *setup);
 /* Switches between the server's user and the one that has run paxosctl. */
 void local_act_as_caller(bool as_caller);
 void local_use_database(struct setup *setup, const char *database);
-/* Uses the database that is to be replicated if it exists, and returns whether paxoskv is running in it. */
+/* Uses the database for the keys if it exists, and returns whether paxoskv is running in it. */
 bool local_enter_database(struct setup *setup, const char *database);
 /* The name is relative to the data directory. */
 bool local_has_file(const struct setup *setup, const char *name);

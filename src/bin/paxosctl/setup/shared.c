@@ -35,10 +35,6 @@ struct connection *shared_connect(struct setup *setup)
 	*any = connection_duplicate(&setup->session->connection,
 								SESSION_OPTIONS " -c paxoskv.commit_timeout=10s -c datestyle=ISO");
 	any->lifts_transaction_timeout = true;
-	if (!sql_is_true(any, "SELECT to_regclass('paxoskv.stat_configuration') IS NOT NULL"))
-		setup_fail("this command needs paxoskv " VERSION ", but the extension has version %s\n"
-				   "HINT:  Upgrade all nodes, and run ALTER EXTENSION paxoskv UPDATE.",
-				   any->version);
 	if (!sql_is_true(any, "SELECT current_setting('is_superuser')::boolean"))
 		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use the join file.",
 				   PQuser(any->server));

@@ -35,56 +35,48 @@
 	"'e'"                                                                                                    \
 	"  AND has_function_privilege(p.oid, 'EXECUTE'))) FROM pg_extension AS e WHERE e.extname = 'paxoskv'"
 
-/* Each of these includes the one before it. */
-enum mode
-{
-	ANY_MODE,
-	WITH_PRIMARY,
-	PHYSICAL_MODE
-};
-
 /* Each query returns one JSON value.  The periods keep an open page below 1% of a core. */
 static const struct sample
 {
 	const char *name;
 	int period_ms;
 	const char *sql; /* "@" is the extension's schema */
-	enum mode mode;  /* in which it is needed */
+	bool needs_term; /* of physical mode */
 } samples[] = {
-	{"session", 30000, SESSION_QUERY, ANY_MODE},
-	{"status", 500, "SELECT to_json(s) FROM @paxos_status() AS s", ANY_MODE},
-	{"ping", 500, "SELECT '{}'", ANY_MODE}, /* instead of the status, if the role may not read that */
+	{"session", 30000, SESSION_QUERY, false},
+	{"status", 500, "SELECT to_json(s) FROM @paxos_status() AS s", false},
+	{"ping", 500, "SELECT '{}'", false}, /* instead of the status, if the role may not read that */
 	{"members", 1000,
 	 "SELECT json_build_object('nodes', (" ROWS_OF("paxoskv.nodes") "), 'changes', (" ROWS_OF(
 		 "paxoskv.changes") "), 'transfers', (" ROWS_OF("paxoskv.snapshot_progress") "))",
-	 ANY_MODE},
+	 false},
 	{"calls", 2000,
 	 "SELECT json_build_object('clock', extract(epoch FROM now()), 'rows', (" ROWS_OF(
 		 "(SELECT * FROM paxoskv.stat_calls WHERE calls > 0)") "))",
-	 ANY_MODE},
-	{"zones", 5000, ROWS_OF("paxoskv.zones"), ANY_MODE},
-	{"configuration", 2000, ROWS_OF("paxoskv.stat_configuration"), ANY_MODE},
-	{"shard", 5000, ROWS_OF("paxoskv.stat_shard"), ANY_MODE},
-	{"successors", 1000, ROWS_OF("paxoskv.read_successors()"), WITH_PRIMARY},
-	{"physical", 1000, ROWS_OF("paxoskv.stat_physical"), PHYSICAL_MODE},
+	 false},
+	{"zones", 5000, ROWS_OF("paxoskv.zones"), false},
+	{"configuration", 2000, ROWS_OF("paxoskv.stat_configuration"), false},
+	{"shard", 5000, ROWS_OF("paxoskv.stat_shard"), false},
+	{"successors", 1000, ROWS_OF("paxoskv.read_successors()"), true},
+	{"physical", 1000, ROWS_OF("paxoskv.stat_physical"), true},
 	/* Only a transaction that writes takes an ID, whereas xact_commit would count the console's own queries too. */
 	{"writes", 2000,
 	 "SELECT json_build_object('clock', extract(epoch FROM now()),"
 	 " 'xid', pg_snapshot_xmax(pg_current_snapshot())::text::numeric, 'lsn', CASE WHEN pg_is_in_recovery()"
 	 " THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0')",
-	 PHYSICAL_MODE},
+	 true},
 	{"sessions", 2000,
 	 "SELECT json_build_object('count', count(*),"
 	 " 'relayed', count(*) FILTER (WHERE starts_with(query, 'relayed to ')),"
 	 " 'relay_roles', current_setting('paxoskv.relay_roles'), 'archive_mode', "
 	 "current_setting('archive_mode'))"
 	 " FROM pg_stat_activity WHERE backend_type = 'client backend' AND " IS_OTHER_PROGRAM,
-	 WITH_PRIMARY},
-	/* On a secondary, each reading of this view would log a warning. */
+	 true},
+	/* On a standby, each reading of this view would log a warning. */
 	{"pins", 2000,
 	 "SELECT json_build_object('count', CASE WHEN primary_id = node_id THEN (SELECT count(*)"
 	 " FROM paxoskv.pinned_sessions WHERE " IS_OTHER_PROGRAM ") END) FROM @paxos_status()",
-	 WITH_PRIMARY},
+	 true},
 };
 
 #define N_SAMPLES ((int) (sizeof samples / sizeof samples[0]))
@@ -96,8 +88,7 @@ struct monitor
 	PGconn *server;
 	char *schema;
 	bool has_status;
-	bool is_physical;
-	enum mode mode;
+	bool has_term;
 	bool prepared[N_SAMPLES];
 	int64_t due_ms[N_SAMPLES];
 };
@@ -142,7 +133,7 @@ static void find_member(struct ui *ui, int id, const char *peer_address, const c
 						const char *cluster)
 {
 	struct host_port peer = host_port_parse(peer_address);
-	struct node address = {copy_bytes(peer.host, peer.host_length), NULL, copy_text(port), NULL};
+	struct node address = {.host = copy_bytes(peer.host, peer.host_length), .port = copy_text(port)};
 	bool known = ui->n_nodes == UI_MAX_NODES;
 	char label[sizeof ui->nodes[0].label];
 
@@ -252,15 +243,10 @@ static void publish(struct monitor *monitor, const char *name, json_t *value)
 		node->trouble = NULL;
 		node->was_tried = true;
 		monitor->has_status = json_object_get(value, "role") != NULL;
-		monitor->mode = !json_is_integer(json_object_get(value, "term")) ? ANY_MODE
-						: monitor->is_physical                           ? PHYSICAL_MODE
-																		 : WITH_PRIMARY;
+		monitor->has_term = json_is_integer(json_object_get(value, "term"));
 	}
 	else if (strcmp(name, "session") == 0)
-	{
 		node->node_id = (int) json_integer_value(json_object_get(value, "node_id"));
-		monitor->is_physical = json_is_true(json_object_get(value, "physical"));
-	}
 	else if (json_object_get(value, "nodes") != NULL)
 		find_members(monitor, json_object_get(value, "nodes"));
 	pthread_mutex_unlock(&node->ui->lock);
@@ -333,7 +319,7 @@ static void take_samples(struct monitor *monitor)
 	/* Queries that are nearly due share this wake-up of the backend. */
 	for (int i = 0; i < N_SAMPLES && monitor->server != NULL; i++)
 	{
-		bool is_needed = samples[i].mode <= monitor->mode &&
+		bool is_needed = (monitor->has_term || !samples[i].needs_term) &&
 						 (!monitor->has_status || strcmp(samples[i].name, "ping") != 0);
 
 		if (is_needed && monitor->due_ms[i] <= now_ms() + RECONNECT_MS / 2)
@@ -361,6 +347,7 @@ static bool is_wanted(const struct monitor *monitor)
 static void *monitor_main(void *node)
 {
 	struct monitor monitor = {.node = node};
+	bool lacks_password;
 	char *trouble;
 
 	while (!interrupt_came())
@@ -369,8 +356,9 @@ static void *monitor_main(void *node)
 			continue;
 		if (monitor.server != NULL)
 			take_samples(&monitor);
-		else if ((monitor.server = ui_connect(node, SESSION_CONSOLE, &monitor.schema, &trouble)) == NULL)
-			disconnect(&monitor, trouble, strstr(trouble, "password") != NULL ? LONG_PAUSE_MS : RECONNECT_MS);
+		else if ((monitor.server =
+					  ui_connect(node, SESSION_CONSOLE, &monitor.schema, &trouble, &lacks_password)) == NULL)
+			disconnect(&monitor, trouble, lacks_password ? LONG_PAUSE_MS : RECONNECT_MS);
 	}
 	PQfinish(monitor.server);
 	free(monitor.schema);

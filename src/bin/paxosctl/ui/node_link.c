@@ -22,11 +22,9 @@
 
 void ui_prepare_models(struct ui *ui, const struct connection *given)
 {
-	ui->models[SESSION_CONSOLE][0] = connection_duplicate(
+	ui->models[SESSION_CONSOLE] = connection_duplicate(
 		given, ui->read_only ? NO_RELAY READ_ONLY CONSOLE_OPTIONS : NO_RELAY CONSOLE_OPTIONS);
-	ui->models[SESSION_CONSOLE][1] = connection_duplicate(given, CONSOLE_OPTIONS);
-	ui->models[SESSION_USER][0] = connection_duplicate(given, ui->read_only ? NO_RELAY READ_ONLY : NO_RELAY);
-	ui->models[SESSION_USER][1] = connection_duplicate(given, "");
+	ui->models[SESSION_USER] = connection_duplicate(given, ui->read_only ? NO_RELAY READ_ONLY : NO_RELAY);
 }
 
 PGresult *ui_execute(PGconn *server, const char *sql, int64_t timeout_ms)
@@ -59,25 +57,22 @@ static void ignore_notice(void *unused, const PGresult *notice)
 {
 }
 
-PGconn *ui_connect(const struct ui_node *node, enum session_kind kind, char **schema, char **trouble)
+PGconn *ui_connect(const struct ui_node *node, enum session_kind kind, char **schema, char **trouble,
+				   bool *lacks_password)
 {
 	struct node address = node->address;
-	struct connection connection = connection_to_node(&node->ui->models[kind][0], &address);
+	struct connection connection = connection_to_node(&node->ui->models[kind], &address);
 	int64_t until = now_ms() + CONNECT_MS;
 
-	if (connection_open(&connection, until) == REACH_NO &&
-		strstr(address.trouble, "needs paxoskv 0.4.0") != NULL)
-	{
-		connection = connection_to_node(&node->ui->models[kind][1], &address);
-		connection_forgive(&connection);
-		connection_open(&connection, until);
-	}
+	(void) connection_open(&connection, until);
 	if (connection.server != NULL && kind == SESSION_CONSOLE && !has_safe_path(connection.server))
 		connection_leave(&connection,
 						 copy_text("the server ignored the console's startup options" POOLER_HINT));
 	else if (address.trouble != NULL && strstr(address.trouble, "unsupported startup parameter") != NULL)
 		connection_blame(&connection, format_text("%s" POOLER_HINT, address.trouble));
 	*trouble = NULL;
+	if (lacks_password != NULL)
+		*lacks_password = address.has_refused_password;
 	if (connection.server == NULL)
 		*trouble = address.trouble != NULL ? address.trouble : copy_text("the console is shutting down");
 	else

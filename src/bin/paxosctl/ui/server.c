@@ -451,7 +451,7 @@ static bool accepts_console(struct ui *ui, const struct connection *given)
 	char *trouble;
 	bool accepts;
 
-	PQfinish(ui_connect(&node, SESSION_CONSOLE, NULL, &trouble));
+	PQfinish(ui_connect(&node, SESSION_CONSOLE, NULL, &trouble, NULL));
 	accepts = trouble == NULL;
 	if (!accepts)
 		complain("%s", trouble);

@@ -337,8 +337,8 @@ static void run_on_node(struct run *run, struct ui_node *node, const char *kind,
 
 	run->server = is_view ? reuse_connection(node) : NULL;
 	if (run->server == NULL)
-		run->server =
-			ui_connect(node, strcmp(kind, "user") == 0 ? SESSION_USER : SESSION_CONSOLE, &schema, &trouble);
+		run->server = ui_connect(node, strcmp(kind, "user") == 0 ? SESSION_USER : SESSION_CONSOLE, &schema,
+								 &trouble, NULL);
 	if (run->server == NULL)
 	{
 		run->error =

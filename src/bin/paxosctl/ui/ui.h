@@ -57,8 +57,8 @@ enum session_kind
 
 struct ui
 {
-	/* Constant while the threads run.  The second index is 1 for servers that predate paxoskv.relay. */
-	struct connection models[N_SESSION_KINDS][2];
+	/* Constant while the threads run. */
+	struct connection models[N_SESSION_KINDS];
 	bool read_only;
 
 	pthread_mutex_t lock;
@@ -75,7 +75,8 @@ struct ui
 void ui_prepare_models(struct ui *ui, const struct connection *given);
 
 /* Returns a new connection, or NULL and the reason, which the caller frees.  "schema" can be NULL. */
-PGconn *ui_connect(const struct ui_node *node, enum session_kind kind, char **schema, char **trouble);
+PGconn *ui_connect(const struct ui_node *node, enum session_kind kind, char **schema, char **trouble,
+				   bool *lacks_password);
 
 /* Runs a statement of the console's own.  Returns its last result, or NULL if the server did not answer in time. */
 PGresult *ui_execute(PGconn *server, const char *sql, int64_t timeout_ms);

@@ -138,7 +138,7 @@ export class Cluster {
 		this.servers = all.filter((server) => !this.strangers.includes(server)).sort(bestFirst);
 		/** The server whose view is shown, and which answers the views' queries. @type {Server | undefined} */
 		this.best = this.servers[0]?.live ? this.servers[0] : undefined;
-		/** The server whose verdict is shown. Version 0.4.0 has none. */
+		/** The server whose verdict is shown. A role may lack the privilege for that. */
 		this.judge = this.servers.find(canJudge);
 		this.verdictRows = this.judge ? healthRows(this.judge) : [];
 		this.session = this.servers.map((server) => server.samples.session).find((session) => session?.functions);

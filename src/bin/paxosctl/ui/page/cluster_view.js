@@ -21,7 +21,7 @@ function summary({ leaderId, members, status, physical }) {
 }
 
 /** @param {Member} member */
-function progress({ lag, transfer, status, wal }) {
+function progress({ lag, transfer, wal }) {
 	if (transfer) {
 		const bar = h("progress", {
 			max: 100,
@@ -31,8 +31,7 @@ function progress({ lag, transfer, status, wal }) {
 		return [bar, ` from node ${transfer.from}: ${transfer.phase}`];
 	}
 	if (wal) return wal.lag_bytes === null ? "unknown" : wal.lag_bytes ? `${bytes(wal.lag_bytes)} of WAL` : "none";
-	const parts = [lag && plural(lag, "slot"), status?.replay_lag && `${plural(status.replay_lag, "slot")} to replay`];
-	return lag === null ? "unknown" : parts.filter(Boolean).join(", ") || "none";
+	return lag === null ? "unknown" : lag ? plural(lag, "slot") : "none";
 }
 
 /**
@@ -73,7 +72,7 @@ function nodeRow(cluster, member) {
 	return {
 		cells: [
 			h("b", {}, `Node ${id}`),
-			[badge(member.role, member.tone), member.primary && !cluster.physical && badge("Primary")],
+			badge(member.role, member.tone),
 			visible(row.zone ?? "–"),
 			...details,
 			actions,

@@ -20,15 +20,10 @@ const VERSIONS_SHOWN = 20;
 const SEES_LEASES = "paxoskv.may_read('paxoskv:leases'::text, 'key/'::text)";
 const LEASE_OF = "SELECT paxoskv.lease_of($1::text, $2::text) AS lease";
 
-/** TTLs and history came with 0.6.0. */
-function hasExpiry() {
-	return !/^0\.[2-5]\./.test(latest.cluster.session?.version ?? "");
-}
-
 /** @param {string} level */
 function ttlColumn(level) {
 	const ttl = `${latest.cluster.session?.schema}.paxos_ttl(k.key, k.partition, ${level})`;
-	return `${hasExpiry() ? `extract(epoch FROM ${ttl})` : "NULL"} AS ttl`;
+	return `extract(epoch FROM ${ttl}) AS ttl`;
 }
 
 /** A key belongs to a lease while it has the revision of the row that attaches it (command/leases.h). */
@@ -107,7 +102,7 @@ async function read(partition, key, sharded, server = (latest.cluster.best ?? la
 	const answer = await run({ server, kind: "view", sql, params });
 	const row = rowsOf(answer).at(0) ?? null;
 	if (row?.lease_hidden === "t" && latest.cluster.may("paxos_txn")) {
-		// This needs 0.5.0 and a majority, and the key is shown without them. A change in between fails the save's condition.
+		// This needs a majority, and the key is shown without one. A change in between fails the save's condition.
 		const found = await run({ server, kind: "view", sql: LEASE_OF, params });
 		row.lease = rowsOf(found).at(0)?.lease ?? "";
 		row.lease_error = found.error?.message ?? "";
@@ -251,7 +246,7 @@ class KeyEditor {
 			{},
 			exists && this.#editable && button("Delete", () => this.#askToDelete(), { class: "danger" }),
 			exists && button("Download", () => download("value.txt", this.#value.value)),
-			exists && hasExpiry() && button("History", () => this.#showHistory()),
+			exists && button("History", () => this.#showHistory()),
 			this.#editable && [picker, button("Load file", () => picker.click())],
 			h("span", { class: "grow" }),
 			button("Close", () => this.#dialog.close()),
@@ -303,7 +298,7 @@ class KeyEditor {
 	#save() {
 		if (this.#leaseError) {
 			const message = "Could not find out whether this key has a lease. Nothing was written.";
-			const hint = "Open the key again. The lookup needs the role paxoskv_writer and paxoskv 0.5.0 or later.";
+			const hint = "Open the key again. The lookup needs the role paxoskv_writer.";
 			return patch(this.#outcome, report({ message, detail: this.#leaseError, hint }));
 		}
 		const ttl = this.#hasTtl ? ', "ttl": "keep"' : "";

@@ -11,7 +11,7 @@ import { LiveQuery, QueryError } from "./live_query.js";
  * @import { Query } from "./live_query.js"
  * @import { View } from "./main.js"
  * @typedef {{slot: number, rows: Row[], hasMore: boolean}} Entry
- * @typedef {Entry & {skipped: number, run: number}} ShownEntry
+ * @typedef {Entry & {skipped: number}} ShownEntry
  */
 
 const SLOTS_PER_REFRESH = 20;
@@ -65,11 +65,10 @@ async function readEntries(query, first, last) {
  */
 function toneOf(kind) {
 	if (/delete|clear/.test(kind)) return "bad";
-	return /^(put|row_|transaction|define)/.test(kind) ? "accent" : "";
+	return kind.startsWith("put") ? "accent" : "";
 }
 
 /**
- * The log does not reveal the rows of the primary's transactions, so a run of them is shown as one entry.
  * @param {Entry[]} all
  * @param {boolean} withInternal
  * @returns {ShownEntry[]} the entries to show, each with the number of unread slots before it
@@ -79,10 +78,7 @@ function select(all, withInternal) {
 	const entries = [];
 	all.forEach((entry, i) => {
 		const rows = entry.rows.filter((row) => withInternal || !isInternal(row));
-		const isPlain = rows.length === 1 && rows[0].kind === "transaction" && !rows[0].request_id;
-		const last = entries.at(-1);
-		if (isPlain && last?.run && last.rows[0].node_id === rows[0].node_id) last.run++;
-		else if (rows.length > 0) entries.push({ ...entry, rows, skipped: 0, run: Number(isPlain) });
+		if (rows.length > 0) entries.push({ ...entry, rows, skipped: 0 });
 		const newer = entries.at(-1);
 		if (newer && i + 1 < all.length) newer.skipped += entry.slot - 1 - all[i + 1].slot;
 	});
@@ -99,7 +95,7 @@ function logTable(entries) {
 		);
 	/** @param {string} text */
 	const remark = (text) => ({ cells: ["", "", "", "", h("i", { class: "muted" }, text), "", ""] });
-	const rows = entries.flatMap(({ slot, rows: operations, hasMore, skipped, run }) => {
+	const rows = entries.flatMap(({ slot, rows: operations, hasMore, skipped }) => {
 		return [
 			...operations.map(({ kind, node_id, request_id, partition, key, value }, n) => ({
 				cells: [
@@ -108,9 +104,7 @@ function logTable(entries) {
 					badge(kind, toneOf(kind)),
 					visible(partition, 30),
 					visible(key, 60),
-					run
-						? h("i", { class: "muted" }, `${plural(run, "command")} with changes in primary mode`)
-						: visible(value, 159),
+					visible(value, 159),
 					n === 0 && visible(request_id, 24),
 				],
 			})),

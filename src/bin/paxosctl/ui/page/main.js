@@ -6,13 +6,12 @@ import { clusterView } from "./cluster_view.js";
 import { recordCalls } from "./charts.js";
 import { badge, h, part, patch } from "./dom.js";
 import { clock } from "./format.js";
-import { refreshArchives, refreshHealth } from "./health.js";
+import { refreshHealth } from "./health.js";
 import { keysView } from "./keys_view.js";
 import { locksView } from "./locks_view.js";
 import { logView } from "./log_view.js";
 import { shardsView } from "./shards_view.js";
 import { sqlView } from "./sql_view.js";
-import { tablesView } from "./tables_view.js";
 
 /**
  * @import { State } from "./cluster.js"
@@ -26,7 +25,6 @@ const pages = [
 	{ name: "keys", title: "Keys", view: keysView() },
 	{ name: "sql", title: "SQL", view: sqlView() },
 	{ name: "locks", title: "Locks and leases", view: locksView() },
-	{ name: "tables", title: "Tables", view: tablesView() },
 	{ name: "log", title: "Log", view: logView() },
 ];
 
@@ -73,15 +71,6 @@ function draw() {
 	drawFrame();
 }
 
-/**
- * These take turns, so that they can share a connection.
- * @param {Cluster} cluster
- */
-async function refreshExtras({ judge, best, status, physical }) {
-	if (judge) await refreshHealth(judge);
-	if (best && status?.term && !physical && currentPage().name === "cluster") await refreshArchives(best);
-}
-
 /** A hidden tab asks for nothing: it would load the cluster, and use up the browser's six connections. */
 async function follow() {
 	for (let seen = -1; ;) {
@@ -103,7 +92,7 @@ async function follow() {
 		seen = state.generation;
 		latest.cluster = new Cluster(state);
 		if (latest.cluster.best) currentAt = Date.now();
-		void refreshExtras(latest.cluster);
+		if (latest.cluster.judge) void refreshHealth(latest.cluster.judge);
 		recordCalls(latest.cluster);
 		draw();
 	}

@@ -63,13 +63,11 @@ function link(cluster, a, b) {
 }
 
 /** @param {Member} member */
-function caption({ lag, transfer, down, status, succession, wal }) {
+function caption({ lag, transfer, down, wal }) {
 	if (transfer) return `${wal ? "copied" : "snapshot"} ${percentDone(transfer)}%`;
 	if (wal?.lag_bytes) return `${bytes(wal.lag_bytes)} behind`;
 	if (wal) return !down && ["primary", "streaming"].includes(wal.state) ? "up to date" : "";
 	if (lag) return `${plural(lag, "slot")} behind`;
-	if (succession?.replay_lag_ms) return `replay ${count(succession.replay_lag_ms / 1000)} s behind`;
-	if (status?.replay_error || (status?.replay_lag && succession?.replay_lag_ms !== 0)) return "replay is behind";
 	return down || lag === null ? "" : "up to date";
 }
 

@@ -1,10 +1,8 @@
-// The card that leads the Cluster view in primary mode: who serves, who could take over, which sessions are relayed, and how
-// recent the backups are. In physical mode, the retained WAL and its archiving take the place of the backups, and the
-// table is part of the Nodes card.
+// The card that leads the Cluster view in physical mode: who serves, who could take over, which sessions are relayed, and
+// the state of the WAL. It also has the columns that this mode adds to the Nodes card.
 
-import { badge, card, h, table } from "./dom.js";
-import { bytes, count, duration, plural, visible } from "./format.js";
-import { archives } from "./health.js";
+import { badge, card, h } from "./dom.js";
+import { bytes, count, plural, visible } from "./format.js";
 
 /** @import { Cluster, Member } from "./cluster.js" */
 
@@ -16,34 +14,11 @@ function fact(name, value) {
 	return h("div", {}, h("dt", { class: "muted" }, name), h("dd", {}, value));
 }
 
-/** @param {string} seconds */
-function age(seconds) {
-	return seconds === "" ? "None yet" : `${duration(Math.max(1, Number(seconds)))} ago`;
-}
-
-function archiveFacts() {
-	if (!archives.rows?.length) return [fact("Archive", archives.rows ? "None" : "Unknown")];
-	return archives.rows.flatMap(({ name, backup_age, report_age }) => [
-		fact(`Last backup in ${visible(name, 30)}`, age(backup_age)),
-		fact(`Archive ${visible(name, 30)}`, age(report_age)),
-	]);
-}
-
-/** @param {Member[]} members */
-function relayFacts(members) {
-	const samples = members.find(({ primary, server }) => primary && server?.live)?.server?.samples;
-	const roles = samples?.sessions?.relay_roles ?? "Unknown";
-	const pinned = samples?.pins?.count;
-	return [
-		fact("Relayed roles", roles === "" ? "None" : visible(roles, 60)),
-		fact("A switchover would end", typeof pinned === "number" ? plural(pinned, "session") : "Unknown"),
-	];
-}
-
 /** @param {Member[]} members */
 function physicalFacts(members) {
 	const primary = members.find((member) => member.primary);
 	const { archive_mode, relay_roles } = (primary?.server?.live && primary.server.samples.sessions) || {};
+	const pinned = primary?.server?.live ? primary.server.samples.pins?.count : undefined;
 	const limit = primary?.wal?.retention_limit_bytes;
 	const retained = Math.max(...members.map(({ wal }) => wal?.retained_bytes ?? 0));
 	const archiving = archive_mode === "off" ? "Off" : primary?.wal?.archiving_fails ? "Failing" : "On";
@@ -51,6 +26,7 @@ function physicalFacts(members) {
 		fact("Retained WAL", limit ? `${bytes(Math.min(retained, limit))} of at most ${bytes(limit)}` : "Unknown"),
 		fact("WAL archiving", archive_mode ? archiving : "Unknown"),
 		fact("Relayed roles", relay_roles === "" ? "All but superusers" : visible(relay_roles ?? "Unknown", 60)),
+		fact("A switchover would end", typeof pinned === "number" ? plural(pinned, "session") : "Unknown"),
 	];
 }
 
@@ -100,18 +76,7 @@ export function primaryCard(cluster) {
 				status?.primary_id ? `Node ${status.primary_id}${host ? ` at ${visible(host, 60)}` : ""}` : "None",
 			),
 			fact("Possible successors", successors.map(({ id }) => `Node ${id}`).join(", ") || otherwise),
-			cluster.physical
-				? physicalFacts(members)
-				: [
-						fact("Last backup", archives.lastBackup ? age(archives.lastBackup.age) : "Unknown"),
-						archiveFacts(),
-						relayFacts(members),
-					],
+			physicalFacts(members),
 		),
-		!cluster.physical &&
-			table(
-				[["Node"], ...FAILOVER_COLUMNS],
-				members.map((member) => ({ cells: [h("b", {}, `Node ${member.id}`), ...failoverCells(member)] })),
-			),
 	);
 }

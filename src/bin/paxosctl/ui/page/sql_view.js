@@ -164,10 +164,7 @@ class SqlRunner {
 	 */
 	#runOn(server, sql) {
 		// A role that may not call paxos_sync() can only read the node's copy as it is.
-		// A standby may run version 0.6.0, which refuses that call.
-		const { physical, status } = latest.cluster;
-		const isStandby = physical && server.node_id !== status?.primary_id;
-		const consistency = this.consistency.disabled || isStandby ? "local" : this.consistency.value;
+		const consistency = this.consistency.disabled ? "local" : this.consistency.value;
 		return run({ server: server.index, kind: "user", sql, consistency, id: this.#running });
 	}
 }
@@ -201,11 +198,7 @@ export function sqlView() {
 			runner.listNodes(cluster);
 			consistency.disabled = cluster.session?.functions?.includes("paxos_sync") === false;
 			if (consistency.disabled) consistency.value = "local";
-			const notes = [
-				cluster.session && cluster.readOnly && "One statement at a time, in a read-only transaction",
-				cluster.physical && "Standbys always read with local consistency",
-			];
-			patch(mode, notes.filter(Boolean).join(" · "));
+			patch(mode, cluster.session && cluster.readOnly ? "One statement at a time, in a read-only transaction" : "");
 		},
 	};
 }
