@@ -5,7 +5,7 @@
  * are at different positions, and because much reaches the disk without WAL: pages that are added in advance, unlogged tables, and the files
  * of a transaction that a crash has ended.  It counts if all of this holds, in this order:
  *
- * 1. The other node has evidence: the file belongs to a relation in its catalog, and the page, if any, has been written to the WAL.
+ * 1. The other node has evidence: the file belongs to a relation in its catalog, and the page, if any, has been written to the WAL or has rows.
  * 2. This node has replayed all that the other had then, and still lacks the file or page.
  * 3. The other node has replayed all that this one had then, and has the same evidence.
  *
@@ -62,25 +62,31 @@ static const char listing_query[] = QUERY_SETTINGS
 	" WHERE name ~ '^[0-9]{1,10}(_init)?([.][0-9]+)?$'";
 
 /*
- * Each row is a suspect's index, the version of its database's row, and the first bytes of its page.  A file is truncated or removed only
- * after that has been logged, but under a lock that keeps writers out.  So the locks are read first, and pg_relation_size() then makes the catalog
- * current.  A hash index writes its last page before it flushes the WAL for that, so a crash can leave such a page on one node.  An index build may log
- * its pages only at its end, and a concurrent one is in the catalog before that, or forever if it fails.
+ * Each row is a suspect's index, the version of its database's row, a letter, and the first bytes of its page.  The letter is "h" for a heap,
+ * "x" for anything else, and "?" if there is no telling at the moment.
+ *
+ * A file is truncated or removed only after that has been logged, but under a lock: the strongest, or else one that keeps writers out while
+ * the relation's catalog row is replaced.  So the locks are read first, and pg_relation_size() then makes the catalog current.  A hash index
+ * writes its last page before it flushes the WAL for that, so a crash can leave such a page on one node.  An index build may log its pages only
+ * at its end, and a concurrent one is in the catalog before that, or forever if it fails.
  */
 static const char evidence_query[] = QUERY_SETTINGS
-	"SELECT concat(i, ' ', d.xmin, ' ',"
-	" encode(pg_read_binary_file(path, greatest(page, 0), 8 * (page >= 0)::int, true), 'hex'))"
+	"SELECT concat(i, ' ', d.xmin, ' ', letter, ' ',"
+	" encode(pg_read_binary_file(path, greatest(page, 0), 16 * (page >= 0)::int, true), 'hex'))"
 	" FROM (VALUES %s) AS suspects (i, path, tablespace, filenode, page)"
 	" JOIN pg_database AS d ON datname = current_database()"
-	" LEFT JOIN pg_class AS c ON c.oid = pg_filenode_relation(tablespace::oid, filenode::oid)"
-	" WHERE CASE WHEN filenode = 0 THEN (pg_stat_file(path, true)).isdir"
-	" WHEN c.oid IS NULL OR (page >= 0 AND relam IN (SELECT oid FROM pg_am WHERE amname = 'hash')) THEN false"
-	" WHEN c.oid IN (SELECT indexrelid FROM pg_index WHERE NOT indisready) THEN false"
-	" WHEN c.oid IN (SELECT relation FROM pg_locks"
-	"  WHERE mode ~ '^(Share|ShareRowExclusive|Exclusive|AccessExclusive)Lock') THEN false"
-	" WHEN pg_relation_size(c.oid) IS NULL THEN false"
-	" ELSE pg_relation_filepath(c.oid) || CASE relpersistence WHEN 'u' THEN '_init' ELSE '' END"
-	"  = regexp_replace(path, '[.][0-9]+$', '') AND (pg_stat_file(path, true)).size > page END";
+	" LEFT JOIN pg_class AS c ON c.oid = pg_filenode_relation(tablespace::oid, filenode::oid),"
+	" LATERAL (SELECT CASE WHEN filenode = 0 THEN CASE WHEN (pg_stat_file(path, true)).isdir THEN 'x' END"
+	" WHEN c.oid IS NULL OR (page >= 0 AND relam IN (SELECT oid FROM pg_am WHERE amname = 'hash')) THEN NULL"
+	" WHEN c.oid IN (SELECT indexrelid FROM pg_index WHERE NOT indisready) THEN NULL"
+	" WHEN c.oid IN (SELECT relation FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND granted) THEN '?'"
+	" WHEN c.xmax <> '0' AND c.oid IN (SELECT relation FROM pg_locks"
+	"  WHERE mode ~ '^(Share|ShareRowExclusive|Exclusive)Lock') THEN '?'"
+	" WHEN pg_relation_size(c.oid) IS NULL THEN NULL"
+	" WHEN pg_relation_filepath(c.oid) || CASE relpersistence WHEN 'u' THEN '_init' ELSE '' END"
+	"  = regexp_replace(path, '[.][0-9]+$', '') AND (pg_stat_file(path, true)).size > page"
+	"  THEN CASE WHEN relam IN (SELECT oid FROM pg_am WHERE amname = 'heap') THEN 'h' ELSE 'x' END"
+	" END OFFSET 0) AS found (letter) WHERE letter IS NOT NULL";
 
 typedef struct Suspect
 {
@@ -135,16 +141,36 @@ static bool is_page_new(const char *path, int64 offset)
 	return is_read && header.pd_upper == 0;
 }
 
-/* Returns InvalidXLogRecPtr for a page that has never been logged. */
-static XLogRecPtr page_lsn(const Suspect *suspect)
+static char letter_of(const Suspect *suspect)
+{
+	return strrchr(suspect->evidence, ' ')[-1];
+}
+
+/* Returns zeros if the other node does not have the page. */
+static PageHeaderData header_of(const Suspect *suspect)
 {
 	const char *digits = strrchr(suspect->evidence, ' ') + 1;
-	PageHeaderData header;
+	PageHeaderData header = {0};
 
-	if (strlen(digits) != 2 * sizeof(header.pd_lsn))
-		return InvalidXLogRecPtr;
-	(void) hex_decode(digits, strlen(digits), (char *) &header.pd_lsn);
-	return PageGetLSN((Page) &header);
+	if (strlen(digits) == 2 * offsetof(PageHeaderData, pd_special))
+		(void) hex_decode(digits, strlen(digits), (char *) &header);
+	return header;
+}
+
+/* Only a load with "wal_level = minimal" leaves rows on a page without an LSN, so such a page is older than the cluster. */
+static bool predates_cluster(const Suspect *suspect, PageHeaderData header)
+{
+	return letter_of(suspect) == 'h' && PageGetLSN((Page) &header) == InvalidXLogRecPtr &&
+		   header.pd_lower > SizeOfPageHeaderData;
+}
+
+/* Any other page without an LSN has been added in advance. */
+static bool must_exist(const Suspect *suspect)
+{
+	PageHeaderData header = header_of(suspect);
+
+	return suspect->offset == WHOLE_FILE || PageGetLSN((Page) &header) != InvalidXLogRecPtr ||
+		   predates_cluster(suspect, header);
 }
 
 /*
@@ -153,6 +179,8 @@ static XLogRecPtr page_lsn(const Suspect *suspect)
  */
 static bool is_lacking(const Suspect *suspect)
 {
+	PageHeaderData header = header_of(suspect);
+	XLogRecPtr lsn = PageGetLSN((Page) &header);
 	TimeLineID timeline;
 	XLogRecPtr redo;
 
@@ -160,7 +188,7 @@ static bool is_lacking(const Suspect *suspect)
 		return size_of(suspect->path) < 0;
 	GetOldestRestartPoint(&redo, &timeline);
 	return size_of(suspect->path) < suspect->offset + BLCKSZ ||
-		   (page_lsn(suspect) >= FirstNormalUnloggedLSN && page_lsn(suspect) < redo &&
+		   ((predates_cluster(suspect, header) || (lsn >= FirstNormalUnloggedLSN && lsn < redo)) &&
 			is_page_new(suspect->path, suspect->offset));
 }
 
@@ -281,7 +309,9 @@ static void gather_evidence(Peer *peer, Database *database)
 		bool has_changed = suspect->evidence != NULL && strcmp(suspect->evidence, evidence) != 0;
 
 		suspect->evidence = evidence;
-		if (!has_changed && (suspect->offset == WHOLE_FILE || page_lsn(suspect) != InvalidXLogRecPtr))
+		if (has_changed || letter_of(suspect) == '?')
+			peer->result.undecided = lappend(peer->result.undecided, (char *) suspect->path);
+		else if (must_exist(suspect))
 			database->suspects = lappend(database->suspects, suspect);
 	}
 }

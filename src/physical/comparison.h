@@ -6,6 +6,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "physical/rules/control.h"
 
 /* Both sentences are NULL if this node has all that the other one has. */
@@ -14,6 +16,7 @@ typedef struct Comparison
 	const char *finding; /* what this node lacks */
 	const char *failure; /* why the comparison is incomplete */
 	bool must_wait;      /* that was only because this node's replay is behind */
+	List *undecided;     /* the paths of files that were locked or changing, and have to be compared again */
 } Comparison;
 
 /* For a worker.  One of the two nodes must be the term's primary, and the other must have been streaming from it. */

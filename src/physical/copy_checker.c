@@ -19,6 +19,7 @@
 #define TURN_MS 100
 #define BUSY_TURN_MS 10
 #define INTERVAL_MS 30000
+#define UNDECIDED_INTERVAL_MS 1000
 /* Regular comparisons take at most one part in this many of the time. */
 #define PAUSE_FACTOR 100
 /* A node that cannot be asked, as for lack of connections, must not keep this one from serving. */
@@ -69,9 +70,11 @@ static Comparison compare_with(const struct control *control, List *peers, uint3
 
 		if (result.finding != NULL)
 			return result;
+		worst.undecided = list_concat(worst.undecided, result.undecided);
 		if (result.failure == NULL)
 			continue;
-		worst = result;
+		worst.failure = result.failure;
+		worst.must_wait = result.must_wait;
 		*node_id = lfirst_oid(cell);
 	}
 	return worst;
@@ -83,6 +86,7 @@ static void check(CopyChecker *checker, const struct control *control, List *pee
 	uint32 node_id = 0;
 	Comparison result = compare_with(control, peers, &node_id);
 	uint64 duration_ms = result.failure == NULL ? clock_ms() - begun_ms : 0;
+	uint64 interval_ms = INTERVAL_MS;
 
 	checker->term = control->term;
 	checker->due_ms = clock_ms() + RETRY_MS;
@@ -93,10 +97,10 @@ static void check(CopyChecker *checker, const struct control *control, List *pee
 	else if (result.failure != NULL)
 		ereport(LOG, (errmsg("paxoskv could not compare its data with that of node %u", node_id),
 					  errdetail_internal("%s", result.failure)));
-	else
-		initial_sizes_forget();
+	else if (initial_sizes_keep(result.undecided))
+		interval_ms = UNDECIDED_INTERVAL_MS;
 	checker->n_failures = 0;
-	checker->due_ms = clock_ms() + Max(INTERVAL_MS, PAUSE_FACTOR * duration_ms);
+	checker->due_ms = clock_ms() + Max(interval_ms, PAUSE_FACTOR * duration_ms);
 	copy_note_checked();
 	copy_end_wait(duration_ms);
 }

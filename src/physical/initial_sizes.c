@@ -27,6 +27,8 @@ typedef struct InitialSize
 } InitialSize;
 
 static HTAB *sizes = NULL;
+/* Whether all files that the table lacks have been compared.  Otherwise they were missing. */
+static bool is_narrowed = false;
 
 bool initial_sizes_exist(void)
 {
@@ -49,14 +51,20 @@ void initial_sizes_save(void)
 	(void) FreeFile(file);
 }
 
-static void load(void)
+static HTAB *make_table(void)
 {
 	HASHCTL options = {.keysize = sizeof(((InitialSize *) NULL)->path), .entrysize = sizeof(InitialSize)};
+
+	return hash_create("paxoskv initial sizes", 1024, &options, HASH_ELEM | HASH_STRINGS);
+}
+
+static void load(void)
+{
 	FILE *file = AllocateFile(SIZES_FILE, "r");
 	InitialSize line;
 	long long size;
 
-	sizes = hash_create("paxoskv initial sizes", 1024, &options, HASH_ELEM | HASH_STRINGS);
+	sizes = make_table();
 	while (file != NULL && fscanf(file, "%lld %79s%*[^\n]", &size, line.path) == 2)
 		((InitialSize *) hash_search(sizes, line.path, HASH_ENTER, NULL))->size = size;
 	if (file != NULL)
@@ -74,13 +82,29 @@ int64 initial_sizes_find(const char *path)
 	if (sizes == NULL)
 		return PG_INT64_MAX;
 	entry = hash_search(sizes, path, HASH_FIND, NULL);
-	return entry != NULL ? entry->size : 0;
+	return entry != NULL ? entry->size : is_narrowed ? PG_INT64_MAX : 0;
+}
+
+bool initial_sizes_keep(const List *paths)
+{
+	HTAB *kept = make_table();
+	ListCell *cell;
+
+	foreach (cell, paths)
+		if (initial_sizes_find(lfirst(cell)) != PG_INT64_MAX)
+			((InitialSize *) hash_search(kept, lfirst(cell), HASH_ENTER, NULL))->size =
+				initial_sizes_find(lfirst(cell));
+	hash_destroy(sizes);
+	sizes = kept;
+	is_narrowed = true;
+	if (hash_get_num_entries(kept) == 0)
+		initial_sizes_forget();
+	return sizes != NULL;
 }
 
 void initial_sizes_forget(void)
 {
 	file_remove_tree(SIZES_FILE);
-	if (sizes != NULL)
-		hash_destroy(sizes);
+	hash_destroy(sizes);
 	sizes = NULL;
 }

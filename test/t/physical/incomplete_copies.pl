@@ -176,6 +176,38 @@ subtest 'a truncated file whose first and last lost pages replay has restored' =
 	is_repaired($id, qr/block \d+ /, 'is found');
 };
 
+for my $mode ('SHARE', 'ACCESS EXCLUSIVE')
+{
+	checkpoint();
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	my $job = $cluster->client($primary);
+	$cluster->stop($id);
+	unlink file_of($id, 'orders');
+	$cluster->query($primary, "UPDATE orders SET n = n WHERE n = $n_rows");
+	$job->ask("BEGIN; LOCK orders IN $mode MODE");
+	expect_finding($id);
+	$cluster->start($id);
+	my $answer = $cluster->try($id, 'SELECT count(*) FROM t');
+	like($answer->{err}, qr/lacks data/, 'a lock that admits readers does not delay the finding') if $mode eq 'SHARE';
+	$job->ask('COMMIT');
+	is_repaired($id, qr/block \d+ /, "a missing file is found although its table was locked in $mode mode");
+}
+
+subtest 'a missing file whose pages have no LSN, as after a load with wal_level = minimal' => sub {
+	my ($primary, $id) = ($cluster->primary, $cluster->standbys);
+	plan skip_all => 'the test cannot recompute checksums' if $cluster->query($primary, 'SHOW data_checksums') eq 'on';
+	checkpoint();
+	open my $file, '+<', file_of($primary, 'orders') or die $!;
+	sysseek $file, 8192 * $_, 0 and syswrite $file, "\0" x 8 for 0 .. (-s $file) / 8192 - 1;
+	close $file;
+	$cluster->stop($id);
+	unlink file_of($id, 'orders');
+	$cluster->query($primary, "UPDATE orders SET n = n WHERE n = $n_rows");
+	expect_finding($id);
+	$cluster->node($id)->launch;
+	is_repaired($id, qr/block \d+ /, 'is found');
+};
+
 my %losses = (
 	'a missing file' => [ qr/"base/, sub { unlink file_of($_[0], 'orders') } ],
 	'a missing file without pages' => [ qr/"base/, sub { unlink file_of($_[0], 'empty') } ],
