@@ -17,6 +17,7 @@
 #include "physical/engine.h"
 #include "physical/freshness.h"
 #include "physical/member_guard.h"
+#include "physical/node_file.h"
 #include "physical/outcomes.h"
 #include "physical/outsiders.h"
 #include "physical/postmaster.h"
@@ -30,6 +31,7 @@
 #include "physical/statements.h"
 #include "physical/switchover.h"
 #include "physical/tablespaces.h"
+#include "serving/relay/gate.h"
 #include "store/client/client.h"
 #include "store/client/replies.h"
 #include "store/shared/settings.h"
@@ -93,8 +95,17 @@ static void shmem_attach(void)
 	postmaster_start_as_standby();
 }
 
+/* U15: the empty database has none of the cluster's roles, and a client tries its next host only after 57P03. */
+static void refuse_if_discarded(const char *role)
+{
+	if (node_file->is_disowned && MyProcPort->raddr.addr.ss_family != AF_UNIX &&
+		strcmp(role, RELAY_ROLE) != 0)
+		gate_refuse("It has discarded its data, and has yet to clone the primary.");
+}
+
 static void login_passed(const char *role)
 {
+	refuse_if_discarded(role);
 	replies_install();
 	if (!am_walsender || strcmp(role, RELAY_ROLE) == 0)
 		return;
@@ -104,6 +115,7 @@ static void login_passed(const char *role)
 
 static void login_failed(const char *role)
 {
+	refuse_if_discarded(role);
 	if (strcmp(role, RELAY_ROLE) == 0)
 		senders_repair_role();
 }

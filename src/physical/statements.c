@@ -28,6 +28,7 @@
 #include "physical/copy_verdict.h"
 #include "physical/database_copies.h"
 #include "physical/disk_space.h"
+#include "physical/node_file.h"
 #include "physical/postmaster.h"
 #include "physical/readers.h"
 #include "physical/runaways.h"
@@ -76,6 +77,9 @@ static bool is_exempt(const PlannedStmt *plan)
 
 	if (is_application || plan == NULL || plan->commandType != CMD_SELECT || plan->hasModifyingCTE ||
 		primary_is_routed_session() || !has_privs_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
+		return false;
+	/* A dump, which empties the search path, would succeed on the empty database of a node that has discarded its data. */
+	if (node_file->is_disowned && namespace_search_path[0] == '\0')
 		return false;
 	foreach (cell, plan->rtable)
 		if (is_users_relation(lfirst_node(RangeTblEntry, cell)->relid))
