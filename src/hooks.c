@@ -513,6 +513,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 					   ProcessUtilityContext context, ParamListInfo parameters, QueryEnvironment *environment,
 					   DestReceiver *receiver, QueryCompletion *completion)
 {
+	bool may_use_snapshot = plain_reads_utility_may_use_snapshot(statement);
 	/* Determined first, because running the statement may free it. */
 	ReplicationChange change = protect_replication_change(statement);
 	bool is_prepare = IsA(statement->utilityStmt, PrepareStmt);
@@ -535,7 +536,8 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	call.utility.statement = grant_name_all_overloads(copy_definitions_by_query(statement));
 	local_effects_note_statement(false);
 	run_utility(&call);
-	plain_reads_note_snapshot();
+	if (may_use_snapshot)
+		plain_reads_note_snapshot();
 	/* An engine that is first used during such a transaction must know which statement took its snapshot. */
 	if (IsolationUsesXactSnapshot())
 		engines_wake();

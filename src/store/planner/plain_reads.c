@@ -14,6 +14,7 @@
 #include "replication/walsender.h"
 #include "storage/predicate.h"
 #include "storage/procarray.h"
+#include "tcop/pquery.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
@@ -232,7 +233,7 @@ int plain_reads_start(QueryDesc *query, int flags)
 		else if (replace_snapshot(query))
 			flags |= EXEC_FLAG_OWN_SNAPSHOT;
 	}
-	transaction.has_used_snapshot = true;
+	transaction.has_used_snapshot |= !(flags & EXEC_FLAG_EXPLAIN_ONLY);
 	return flags;
 }
 
@@ -272,6 +273,13 @@ bool plain_reads_before_planning(void)
 void plain_reads_after_planning(bool had_used_snapshot)
 {
 	transaction.has_used_snapshot = had_used_snapshot;
+}
+
+/* EXPLAIN uses its snapshot only in the executor, which notes that itself.  A statement that needs none can still import the first. */
+bool plain_reads_utility_may_use_snapshot(PlannedStmt *statement)
+{
+	return !IsA(statement->utilityStmt, ExplainStmt) &&
+		   (!FirstSnapshotSet || PlannedStmtRequiresSnapshot(statement));
 }
 
 void plain_reads_note_snapshot(void)

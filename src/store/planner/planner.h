@@ -42,6 +42,8 @@ extern void plain_reads_before_utility(const Node *command);
 /* The result of the first is the argument of the second. */
 extern bool plain_reads_before_planning(void);
 extern void plain_reads_after_planning(bool had_used_snapshot);
+/* Before a utility statement: whether to call the next function after it. */
+extern bool plain_reads_utility_may_use_snapshot(PlannedStmt *statement);
 /* Something other than the executor may have used the transaction's snapshot. */
 extern void plain_reads_note_snapshot(void);
 extern void plain_reads_end_transaction(void);

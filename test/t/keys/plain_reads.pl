@@ -63,6 +63,7 @@ subtest 'a node that lags' => sub {
 		'REPEATABLE READ' => [ 'BEGIN ISOLATION LEVEL REPEATABLE READ', $query, $query ],
 		'SERIALIZABLE' => [ 'BEGIN ISOLATION LEVEL SERIALIZABLE; SAVEPOINT s', $query, $query ],
 		'a plan whose estimate runs a query' => [ 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'SELECT value FROM paxoskv.data WHERE key = flag_name()' ],
+		'a query after EXPLAIN, as postgres_fdw sends it' => [ "BEGIN ISOLATION LEVEL REPEATABLE READ; EXPLAIN $query", $query ],
 		'SERIALIZABLE by default' => [ 'SET default_transaction_isolation = serializable', $query ]);
 	my %session = map { $_ => session($cases{$_}[0]) } keys %cases;
 	my $exporter = session('BEGIN ISOLATION LEVEL REPEATABLE READ');
