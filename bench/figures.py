@@ -35,16 +35,6 @@ def versus(text: str, key: Key, baseline: str, goal: float | None = None, limit:
 
 # Each table is found in the page by the heading of its first column.
 PAGE = {
-    'primary mode': [
-        versus('TPC-B', Key('primary', 'tpcb', 'primary', 16), 'synchronous', 1.0, 'alone'),
-        versus('TPC-B, relay / HAProxy', Key('primary', 'tpcb', 'relay', 16), 'haproxy', 1.0, 'primary'),
-        versus('SELECT, relay / HAProxy', Key('primary', 'select', 'relay', 16), 'haproxy', 1.0, 'primary'),
-        versus('UPDATE of one row', Key('primary', 'update', 'primary', 16), 'synchronous', 1.0),
-        versus('rows of pgbench -i', Key('primary', 'load', 'primary', 1), 'synchronous', 0.7, 'three-plain'),
-        versus('rows of a large UPDATE', Key('primary', 'rewrite', 'primary', 1), 'synchronous', 0.7, 'three-plain'),
-        *(versus(f'bytes written per INSERT, {node} / plain server', Key('primary', 'written', node, 1, 'bytes'), 'plain', 2.5, 'plain-and-log')
-          for node in ('primary', 'secondary')),
-    ],
     'keys': [
         *(versus('put', Key('compare', 'put', 'leader', clients), 'synchronous', goal, 'alone')
           for clients, goal in ((1, 1.15), (8, 1.4), (64, 1.5))),
@@ -57,10 +47,6 @@ PAGE = {
         versus('get with a read lease / plain SELECT', Key('compare', 'get', 'lease', 1), 'plain', 1.0, 'empty'),
         versus('5% writes, sites 30 ms apart', Key('compare', 'b-30ms', 'all', MIX_CLIENTS), 'synchronous'),
         versus('the same with read leases', Key('compare', 'b-30ms', 'all-lease', MIX_CLIENTS), 'synchronous'),
-    ],
-    'multi-writer tables': [
-        versus('TPC-B', Key('tables', 'tpcb', 'tables', 16), 'synchronous'),
-        versus('UPDATE of one row', Key('tables', 'update', 'tables', 16), 'synchronous'),
     ],
     'maintenance': [
         versus('puts during a join / before', Key('members', 'join', 'during', 4), 'before', 0.75, 'four-voters'),
@@ -89,8 +75,6 @@ GOALS = [
     versus('30 ms, YCSB B: write with leases / without', Key('compare', 'b-30ms-writes', 'all-lease', MIX_CLIENTS, 'ms'), 'all', 1.2),
     versus("time to a watcher's event / etcd", Key('leases', 'a watcher on another node has a put after', 'paxoskv', 1, 'ms'), 'etcd', 0.8),
     versus('CPU time for leases / etcd', Key('leases', '10,000 leases renewed 50 at a time', 'paxoskv', 200, '% of a core'), 'etcd', 0.5),
-    *(versus(f'cores of a primary that {worker} keeps up with', Key('primary', 'capacity', worker, 16), 'sessions', 16)
-      for worker in ('replay', 'apply')),
     *(versus(f"a {node}'s disk stalls / before", Key('stall', f'stall-{node}', 'during', 64), 'before', 0.8)
       for node in ('follower', 'leader')),
     Row('ms to the next write after kill -9 of the leader', Key('failover', 'failover', 'leader', 1, 'ms'), goal=100),
@@ -104,14 +88,6 @@ GOALS = [
         *((other, 5) for other in ('freeze', 'partition', 'sql-ports', 'shutdown', 'full-disk', 'process', 'standby', 'switchover'))) for row in (
         Row(f'physical mode, {fault}: seconds without writes', Key('physical', fault, 'physical', 3, 's'), goal=seconds),
         Row(f'physical mode, {fault}: lost commits', Key('physical', fault, 'physical', 3, 'lost'), goal=0))),
-
-    *(Row(f'multi-writer {work} / put', Key('tables', work, 'tables', 16), Key('tables', 'put', 'leader', 16), goal,
-          Key('tables', 'floor', 'leader', 16)) for work, goal in (('update', 0.8), ('block', 0.6))),
-    Row('updates of one hot row per second', Key('tables', 'hot', 'tables', 8), goal=300),
-    Row('ms of a write behind an idle transaction', Key('tables', 'idle', 'tables', 1, 'ms'), goal=150),
-    *(row for work, clients, apply_us in (('update', 16, 60), ('inserts', 1, 10_000), ('updates', 1, 20_000)) for row in (
-        versus(f"{work}: a session's CPU time / plain server", Key('tables', work, 'tables', clients, 'us session'), 'plain', 1.5),
-        Row(f'{work}: us of the apply worker', Key('tables', work, 'tables', clients, 'us apply'), goal=apply_us))),
 
     *(versus(f'{call}, {system} / {other}', Key('shards', call, system, 64), other, goal) for call in ('put', 'get')
       for system, other, goal in (('unsharded', 'baseline', 0.98), ('owner', 'unsharded', 0.9))),

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# Patroni nodes with one etcd member, for bench/patroni and bench/physical.  Source it after tools/servers.sh.  The caller sets
+# Patroni nodes with one etcd member, for bench/physical.  Source it after tools/servers.sh.  The caller sets
 # $work, which the servers' user owns, and $password.
 
 # start_patroni_etcd HOST PORT: it also listens on the next port

@@ -209,7 +209,7 @@ start_proxy()
 start_systems()
 {
 	local plain synchronous
-	first_port=$(free_base 20500 1 2 3 101 102 103 11 12 13 14 15 16 17 18 21 22 23 31 32 33)
+	first_port=$(free_base 20500 1 2 3 101 102 103 11 12 13 14 15 16 21 22 23 31 32 33)
 	[ $# -eq 0 ] || start_proxy
 	tools/cluster up 3 --port "$first_port" ${1:+--via "$link_host"} -c max_connections="$max_connections" || exit 1
 	base=$(tools/cluster directory) pg_bin=$(sed -n 's/^pg_bin=//p' "$PAXOSKV_CLUSTER") server_cwd=$base
@@ -217,8 +217,7 @@ start_systems()
 	export PGPASSWORD
 	port=([1]=$((first_port + 1)) [2]=$((first_port + 2)) [3]=$((first_port + 3))
 		[synchronous]=$((first_port + 11)) [plain]=$((first_port + 14)) [alone]=$((first_port + 15))
-		[standby1]=$((first_port + 12)) [standby2]=$((first_port + 13)) [haproxy]=$((first_port + 16))
-		[plain2]=$((first_port + 17)) [plain3]=$((first_port + 18)))
+		[standby1]=$((first_port + 12)) [standby2]=$((first_port + 13)) [haproxy]=$((first_port + 16)))
 	start_plain_server plain "${port[plain]}" &
 	plain=$!
 	start_synchronous '' &
@@ -233,7 +232,7 @@ stop_systems()
 	unset PGPASSWORD # it would override the password file of the next cluster
 	local name pid
 	for pid in "${etcd_pids[@]}"; do kill_tree "$pid"; done
-	for name in standby1 standby2 primary plain plain2 plain3 alone; do
+	for name in standby1 standby2 primary plain alone; do
 		[ ! -d "$base/$name" ] || { server_stop "$base/$name" immediate; server_forget "$base/$name"; }
 	done
 	[ ! -e "$PAXOSKV_CLUSTER" ] || tools/cluster down
