@@ -15,8 +15,8 @@
 # docker exec paxoskv-node1 cat /run/paxoskv/password.  Nodes use TLS with each other and with clients.  Their certificates
 # are signed by a CA that is also generated on first use: /run/paxoskv/ca.crt in each container.
 #
-# On the network "clients", the name db resolves to all running nodes.  Once a schema is replicated, they relay the sessions of
-# PAXOSKV_RELAY_ROLES (default: app) to the primary.  In physical mode, the default is all roles except superusers.
+# On the network "clients", the name db resolves to all running nodes.  In physical mode, they relay the sessions of
+# PAXOSKV_RELAY_ROLES (default: all roles except superusers) to the primary.
 #
 # Works with Compose 1.29 (docker-compose) and 2.
 
@@ -48,9 +48,8 @@ x-environment: &environment
   PAXOSKV_CLUSTER_NAME: ${PAXOSKV_CLUSTER_NAME:-paxoskv}
   PAXOSKV_SHARED_DIR: /run/paxoskv
   PAXOSKV_TLS: ${PAXOSKV_TLS:-require}
-  PAXOSKV_RELAY_ROLES: ${PAXOSKV_RELAY_ROLES:-app}
+  PAXOSKV_RELAY_ROLES: ${PAXOSKV_RELAY_ROLES:-}
   PAXOSKV_PHYSICAL: ${PAXOSKV_PHYSICAL:-}
-  PAXOSKV_PHYSICAL_RELAY_ROLES: ${PAXOSKV_RELAY_ROLES:-}
   PAXOSKV_PEERS: 1=node1.peers:7432,2=node2.peers:7432,3=node3.peers:7432
   PAXOSKV_PROFILES: ${COMPOSE_PROFILES:-}
   PAXOSKV_EXTRA_PROFILE: five

@@ -58,7 +58,7 @@ services:
   node4: *first-shard
   node5: *first-shard
 
-  # A node's certificate has its host name.  These nodes do not answer to the name db, because replicated schemas are in shard a.
+  # A node's certificate has its host name.  Only the nodes of shard a answer to the name db.
   b1:
     <<: *node
     container_name: ${COMPOSE_PROJECT_NAME:-paxoskv}-b1

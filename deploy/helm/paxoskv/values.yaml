@@ -55,7 +55,7 @@ tls:
   secret: ""
 
 # paxoskv settings without their prefix (commit_timeout: 10s), and PostgreSQL settings (work_mem: 16MB).  null removes one.
-# For an application on replicated schemas, list its roles (relay_roles: "app, +web"), so that it works through any pod.
+# In physical mode, all roles except superusers work through any pod.  To choose the roles, list them (relay_roles: "app, +web").
 settings: {}
 postgresql: {}
 # A ConfigMap or Secret with initialization scripts, as in the official PostgreSQL image.
@@ -113,7 +113,7 @@ resources:
 # How many seconds a terminating pod waits for the other nodes to have a healthy majority without it.
 patience: 120
 
-# In primary or physical mode, how many seconds it then waits for the application to close its connections to it.
+# In physical mode, how many seconds it then waits for the application to close its connections to it.
 # If this exceeds the pool's maximum connection lifetime, no connection is broken.
 drainSeconds: 60
 

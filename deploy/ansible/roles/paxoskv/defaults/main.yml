@@ -48,8 +48,8 @@ paxoskv_postgresql_settings: {}
 
 # Networks from which clients may connect, with TLS and a password.
 paxoskv_clients: []
-# Roles whose sessions every node relays to the primary ("+group" for a group's members).  The nodes must be able to reach
-# each other's PostgreSQL port at paxoskv_address.  In physical mode, an empty list means all roles except superusers.
+# In physical mode, the roles whose sessions every node relays to the primary ("+group" for a group's members).  An empty list
+# means all roles except superusers.  The nodes must be able to reach each other's PostgreSQL port at paxoskv_address.
 paxoskv_relay_roles: []
 
 # The inventory name of the server that archives continuously, as the service paxoskv-archive.  If empty, none does.
@@ -62,7 +62,7 @@ paxoskv_archive_retain: 7d
 # Seconds to wait for the other nodes to be healthy before a restart, and for the restarted node to be available after it.
 paxoskv_patience: 120
 
-# In primary or physical mode, seconds to wait before a restart for the application to close its connections to the node.
+# In physical mode, seconds to wait before a restart for the application to close its connections to the node.
 # If this exceeds the pool's maximum connection lifetime, no connection is broken.
 paxoskv_drain_seconds: 60
 
