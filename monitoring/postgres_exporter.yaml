@@ -146,7 +146,7 @@ paxoskv_certificate:
     - peer_id: {usage: LABEL, description: "Owner of the certificate"}
     - end_timestamp_seconds: {usage: GAUGE, description: "Expiry time of the certificate"}
 
-# This has a row in physical mode, and otherwise once a schema is replicated.
+# This has a row only in physical mode.
 paxoskv_schemas:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
@@ -157,9 +157,9 @@ paxoskv_schemas:
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
-    - is_primary: {usage: GAUGE, description: "1 if this node accepts writes to the replicated schemas"}
+    - is_primary: {usage: GAUGE, description: "1 if this node is the primary"}
     - term: {usage: GAUGE, description: "Term of the primary"}
-    - replay_lag_slots: {usage: GAUGE, description: "Slots by which the replicated schemas trail apply"}
+    - replay_lag_slots: {usage: GAUGE, description: "Slots by which a standby's replay trails the log"}
     - replay_error: {usage: GAUGE, description: "1 if replay has stopped or is retrying after an error"}
     - no_successor: {usage: GAUGE, description: "1 on the primary while no other node could take over"}
 

@@ -1,5 +1,6 @@
 # Which alerts fire in which case, and which of them still do at its end ("stays").  Cases without series of their own have
-# those that test/monitoring/record has written into recorded/.
+# those that test/monitoring/record has written into recorded/.  Version 0.7.0 recorded relay_refused, replay_blocked and
+# replay_stopped with a table engine.  Physical mode has the same metrics, but the script cannot yet cause these faults there.
 
 # a load, and each node restarted once
 normal:
