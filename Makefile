@@ -71,10 +71,6 @@ $(WIRE).o: override CFLAGS += -w
 
 -include $(DEPENDENCIES)
 
-# The library without the frozen engines, for make check-store.  The server loads it only if no symbol is missing.
-store-only.so: $(filter-out src/frozen/% src/engines.o,$(OBJS)) src/engines.c
-	$(CC) $(CFLAGS) $(CPPFLAGS) -DWITHOUT_ENGINES -shared -o $@ $^ $(LDFLAGS) $(LDFLAGS_SL) $(SHLIB_LINK)
-
 # PostgreSQL looks for local_preload_libraries only in this directory.
 all: $(PLUGIN).so
 install: install-plugin
@@ -111,12 +107,6 @@ uninstall-programs:
 	rm -f $(PROGRAMS:%='$(DESTDIR)$(bindir)/%') '$(DESTDIR)$(mandir)/man1/paxosctl.1'
 	$(if $(LINKS),for program in $(PROGRAMS); do [ -e "$(LINKS)/$$program" ] || rm -f "$(LINKS)/$$program"; done)
 	$(if $(MAN_LINKS),[ -e '$(MAN_LINKS)/paxosctl.1' ] || rm -f '$(MAN_LINKS)/paxosctl.1')
-
-# names that these rules had before
-log-program: program-paxoskv-log
-install-log-program: install-programs
-uninstall-log-program: uninstall-programs
-.PHONY: log-program install-log-program uninstall-log-program
 
 # What root has built on the way, in a clone of somebody else's, is that user's: his next make has to write it.
 install: hand-over

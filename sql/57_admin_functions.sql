@@ -15,7 +15,7 @@ ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO paxoskv_admin, paxoskv_shard;
 CREATE EXTENSION paxoskv;
 SELECT proname FROM (:functions) AS f WHERE :differs ORDER BY 1;
 SELECT string_agg(concat(r, ':', proname), ' ' ORDER BY r) AS granted FROM pg_proc, unnest('{paxoskv_admin,paxoskv_shard}'::name[]) AS r
-	WHERE proname IN ('paxos_dump_tables', 'paxos_trim', 'shard_call') AND has_function_privilege(r, oid, 'EXECUTE') \gset
+	WHERE proname IN ('paxos_recover', 'paxos_trim', 'shard_call') AND has_function_privilege(r, oid, 'EXECUTE') \gset
 \echo :granted
 ROLLBACK;
 \c :database
@@ -74,7 +74,7 @@ RESET ROLE;
 GRANT paxoskv_admin TO regress_app;
 SET ROLE regress_app;
 SELECT count(*) FROM paxoskv.read_grants();
-SELECT count(*) FROM paxos_dump_tables();
+SELECT count(*) FROM paxos_recover();
 RESET ROLE;
 
 REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public, paxoskv FROM regress_app;
@@ -85,7 +85,7 @@ BEGIN;
 GRANT EXECUTE ON FUNCTION :every_function TO PUBLIC;
 SELECT detail FROM paxos_status();
 SET ROLE regress_everyday;
-SELECT count(*) FROM paxos_dump_tables();
+SELECT count(*) FROM paxos_recover();
 ROLLBACK;
 
 DROP ROUTINE paxos_mine, my_procedure;

@@ -4,6 +4,92 @@
 
 \echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
 
+-- ---------------------------------------------------------------- the table engines
+
+-- This fails while an engine is in use.  It also revokes the blanket grants that only paxos_define() and restore_ddl() reveal.
+DO $$
+BEGIN
+	CREATE FUNCTION paxoskv.prepare_0_8_0() RETURNS void AS 'MODULE_PATHNAME', 'paxoskv_prepare_0_8_0' LANGUAGE C;
+EXCEPTION WHEN undefined_function THEN
+	RAISE object_not_in_prerequisite_state USING
+		MESSAGE = 'cannot update extension paxoskv while the server runs an older library',
+		HINT = 'Restart the server, and run ALTER EXTENSION paxoskv UPDATE again.';
+END
+$$;
+SELECT paxoskv.prepare_0_8_0();
+DROP FUNCTION paxoskv.prepare_0_8_0();
+
+-- A server that has left an engine may still have its triggers, and the setting that loads the login guard.
+DO $$
+DECLARE
+	leftover record;
+BEGIN
+	FOR leftover IN SELECT tgname, tgrelid::pg_catalog.regclass AS relation FROM pg_catalog.pg_trigger
+		WHERE tgfoid = 'paxoskv.capture()'::pg_catalog.regprocedure::pg_catalog.oid AND tgparentid = 0::pg_catalog.oid
+	LOOP
+		EXECUTE pg_catalog.concat('DROP TRIGGER ', pg_catalog.quote_ident(leftover.tgname::pg_catalog.text), ' ON ', leftover.relation);
+	END LOOP;
+	IF EXISTS (SELECT FROM pg_catalog.pg_db_role_setting AS s JOIN pg_catalog.pg_database AS d ON d.oid = s.setdatabase
+		WHERE d.datname = pg_catalog.current_database() AND s.setrole = 0::pg_catalog.oid
+			AND 'local_preload_libraries=paxoskv_login_guard'::pg_catalog.text = ANY (s.setconfig))
+	THEN
+		EXECUTE pg_catalog.concat('ALTER DATABASE ', pg_catalog.quote_ident(pg_catalog.current_database()::pg_catalog.text),
+			' RESET local_preload_libraries');
+	END IF;
+END
+$$;
+
+-- If the extension still has its schema for multi-writer tables, it is dropped, or becomes an ordinary schema if it is not empty.
+DO $$
+BEGIN
+	IF EXISTS (SELECT FROM pg_catalog.pg_depend AS d JOIN pg_catalog.pg_extension AS e ON e.tableoid = d.refclassid AND e.oid = d.refobjid
+		WHERE e.extname = 'paxoskv' AND d.deptype = 'e' AND d.classid = 'pg_catalog.pg_namespace'::pg_catalog.regclass::pg_catalog.oid
+			AND d.objid = pg_catalog.to_regnamespace('replicated')::pg_catalog.oid)
+	THEN
+		ALTER EXTENSION paxoskv DROP SCHEMA replicated;
+		COMMENT ON SCHEMA replicated IS NULL;
+		BEGIN
+			DROP SCHEMA replicated;
+		EXCEPTION WHEN dependent_objects_still_exist THEN
+			NULL;
+		END;
+	END IF;
+END
+$$;
+
+-- This is the only way to undo pg_extension_config_dump().
+ALTER EXTENSION paxoskv DROP TABLE paxoskv.dumped_definitions;
+ALTER EXTENSION paxoskv ADD TABLE paxoskv.dumped_definitions;
+
+DROP FUNCTION
+	@extschema@.paxos_define(text, text),
+	@extschema@.paxos_dump_tables(),
+	@extschema@.paxos_replicate(name, text),
+	@extschema@.paxos_replicate(name[], text),
+	@extschema@.paxos_stop_replicating(name),
+	paxoskv.capture(),
+	paxoskv.read_definitions(),
+	paxoskv.read_obstacles(name[]),
+	paxoskv.restore_ddl(text, timestamptz);
+DROP VIEW paxoskv.definitions, paxoskv.schemas, paxoskv.tables;
+DROP TABLE paxoskv.recent_writes, paxoskv.replay_queue, paxoskv.replicated_objects, paxoskv.schema_history, paxoskv.table_state;
+
+COMMENT ON TABLE paxoskv.ddl_history IS 'what the multi-writer tables of earlier versions have left in the state hash';
+COMMENT ON COLUMN paxoskv.ddl_history.slot IS 'slot of the command';
+COMMENT ON COLUMN paxoskv.ddl_history.sql IS 'text of the statement';
+COMMENT ON COLUMN paxoskv.ddl_history.inputs IS 'values from the node that issued the statement, encoded';
+COMMENT ON TABLE paxoskv.dumped_definitions IS 'unused; lets the dumps of earlier versions load';
+COMMENT ON COLUMN paxoskv.dumped_definitions.slot IS 'as in paxoskv.ddl_history';
+COMMENT ON COLUMN paxoskv.dumped_definitions.sql IS 'as in paxoskv.ddl_history';
+COMMENT ON COLUMN paxoskv.dumped_definitions.inputs IS 'as in paxoskv.ddl_history';
+COMMENT ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) IS 'always fails; lets the dumps of earlier versions load';
+
+-- ---------------------------------------------------------------- other changes
+
+COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node is the primary of physical mode, and accepts writes';
+COMMENT ON COLUMN paxoskv.stat_node.term IS 'term of the primary; NULL outside physical mode';
+COMMENT ON COLUMN paxoskv.stat_node.replay_lag IS 'as in paxos_status()';
+COMMENT ON FUNCTION @extschema@.paxos_backup_report(timestamptz) IS 'records the time of a backup; called by paxosctl backup';
 COMMENT ON FUNCTION @extschema@.paxos_request_id() IS
 	'returns a new request ID, with which a write is never applied twice';
 COMMENT ON VIEW paxoskv.data IS

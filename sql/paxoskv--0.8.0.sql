@@ -986,9 +986,9 @@ COMMENT ON COLUMN paxoskv.stat_node.max_connections IS 'maximum number of client
 COMMENT ON COLUMN paxoskv.stat_node.workers IS 'number of consensus and apply workers running; normally 2';
 COMMENT ON COLUMN paxoskv.stat_node.stats_reset IS
 	'when stat_calls, stat_refusals, stat_syncs and stat_transfers were last reset';
-COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node accepts writes to replicated schemas';
-COMMENT ON COLUMN paxoskv.stat_node.term IS 'term of the primary; NULL if no schema is replicated';
-COMMENT ON COLUMN paxoskv.stat_node.replay_lag IS 'number of slots by which the replicated schemas trail apply on this node';
+COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node is the primary of physical mode, and accepts writes';
+COMMENT ON COLUMN paxoskv.stat_node.term IS 'term of the primary; NULL outside physical mode';
+COMMENT ON COLUMN paxoskv.stat_node.replay_lag IS 'as in paxos_status()';
 COMMENT ON COLUMN paxoskv.stat_node.replay_error IS 'why replay has stopped or is waiting; NULL if it works';
 
 CREATE VIEW paxoskv.stat_calls AS
@@ -1110,244 +1110,52 @@ COMMENT ON FUNCTION @extschema@.paxos_recover(boolean) IS
 	'recovers a cluster whose nodes have all stopped applying, using this node''s state, and returns what is given up';
 REVOKE ALL ON FUNCTION @extschema@.paxos_recover(boolean) FROM PUBLIC;
 
--- ---------------------------------------------------------------- replicated tables
-
--- Their schema.  Where there is one of that name already it is left alone, and there are no replicated tables.
-DO $$
-BEGIN
-	IF pg_catalog.to_regnamespace('replicated') IS NULL THEN
-		CREATE SCHEMA replicated;
-		REVOKE ALL ON SCHEMA replicated FROM PUBLIC;
-		COMMENT ON SCHEMA replicated IS 'tables that are the same on all nodes: paxos_define() makes them';
-	ELSE
-		RAISE WARNING 'schema "replicated" already exists, so multi-writer tables are unavailable'
-			USING HINT = 'Rename it with ALTER SCHEMA. paxoskv then creates its own schema automatically.';
-	END IF;
-END
-$$;
-
-CREATE TABLE paxoskv.ddl_history (
-	slot bigint PRIMARY KEY,
-	sql text NOT NULL,
-	inputs bytea
-);
-
-CREATE TABLE paxoskv.table_state (
-	name text COLLATE "C" PRIMARY KEY,
-	rows bigint NOT NULL,
-	hash bytea NOT NULL,
-	changed bigint NOT NULL,
-	added bytea
-) WITH (
-	fillfactor = 50,
-	vacuum_truncate = off
-);
-
--- The switch to table format 2 is recorded as an empty statement, and is the first one with inputs.  No user issued it.
-CREATE VIEW paxoskv.definitions AS
-SELECT h.slot, h.sql, h.inputs
-FROM paxoskv.ddl_history AS h
-WHERE h.sql OPERATOR(pg_catalog.<>) '' OR h.inputs IS NULL
-	OR EXISTS (SELECT FROM paxoskv.ddl_history AS e WHERE e.slot OPERATOR(pg_catalog.<) h.slot AND e.inputs IS NOT NULL);
-
-COMMENT ON TABLE paxoskv.ddl_history IS 'the rows of paxoskv.definitions, and internal markers';
-COMMENT ON COLUMN paxoskv.ddl_history.slot IS 'as in paxoskv.definitions';
-COMMENT ON COLUMN paxoskv.ddl_history.sql IS 'as in paxoskv.definitions';
-COMMENT ON COLUMN paxoskv.ddl_history.inputs IS 'as in paxoskv.definitions';
-COMMENT ON VIEW paxoskv.definitions IS 'history of replicated DDL statements';
-COMMENT ON COLUMN paxoskv.definitions.slot IS 'slot of the command';
-COMMENT ON COLUMN paxoskv.definitions.sql IS
-	'text of the statement; empty if existing rows prevented it from taking effect';
-COMMENT ON TABLE paxoskv.table_state IS 'row count, hash and revision of each multi-writer table';
-COMMENT ON COLUMN paxoskv.table_state.name IS 'name of the table in schema replicated';
-COMMENT ON COLUMN paxoskv.table_state.rows IS 'number of rows';
-COMMENT ON COLUMN paxoskv.table_state.hash IS 'sum of the row hashes, included in the state hash';
-COMMENT ON COLUMN paxoskv.table_state.changed IS 'slot of the last DML or DDL that changed the table';
-
-CREATE VIEW paxoskv.tables AS
-SELECT t.name, t.rows, t.changed AS revision,
-	-- Not by to_regclass(), which needs USAGE on the schema.
-	(SELECT pg_catalog.pg_total_relation_size(c.oid)
-		FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid OPERATOR(pg_catalog.=) c.relnamespace
-		WHERE n.nspname OPERATOR(pg_catalog.=) 'replicated' AND c.relname OPERATOR(pg_catalog.=) t.name::pg_catalog.name) AS bytes
-FROM paxoskv.table_state AS t;
-
-COMMENT ON VIEW paxoskv.tables IS 'the multi-writer tables';
-COMMENT ON COLUMN paxoskv.tables.name IS 'name of the table in schema replicated';
-COMMENT ON COLUMN paxoskv.tables.rows IS 'number of rows';
-COMMENT ON COLUMN paxoskv.tables.revision IS 'slot of the last DML or DDL that changed the table';
-COMMENT ON COLUMN paxoskv.tables.bytes IS 'size on this node''s disk, including indexes';
-
-CREATE FUNCTION paxoskv.capture()
-RETURNS trigger
-AS 'MODULE_PATHNAME', 'paxoskv_capture'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
-
-CREATE FUNCTION @extschema@.paxos_define(sql text, request_id text DEFAULT NULL)
-RETURNS bigint
-AS 'MODULE_PATHNAME', 'paxos_define'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
-
-CREATE FUNCTION @extschema@.paxos_execute(
-	sql text, params text[] DEFAULT NULL, consistency text DEFAULT NULL, request_id text DEFAULT NULL)
-RETURNS jsonb
-AS 'MODULE_PATHNAME', 'paxos_execute'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
-
-COMMENT ON FUNCTION paxoskv.capture() IS
-	'trigger function of replicated tables; records the rows that a transaction changes';
-COMMENT ON FUNCTION @extschema@.paxos_define(text, text) IS
-	'runs a DDL statement in schema replicated on all nodes, and returns its revision';
-COMMENT ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) IS
-	'runs SQL on multi-writer tables as one transaction; takes effect immediately and is not undone by ROLLBACK';
-
-REVOKE ALL ON paxoskv.ddl_history, paxoskv.definitions, paxoskv.table_state, paxoskv.tables FROM PUBLIC;
-REVOKE ALL ON FUNCTION
-	paxoskv.capture(),
-	@extschema@.paxos_define(text, text),
-	@extschema@.paxos_execute(text, text[], text, text)
-FROM PUBLIC;
-
-GRANT SELECT ON paxoskv.tables TO pg_monitor;
-
--- Only apply reads and writes this: a row for each batch, until about 131,072 later row writes.
-CREATE TABLE paxoskv.recent_writes (
-	slot bigint NOT NULL,
-	entries bytea NOT NULL
-) WITH (
-	vacuum_truncate = off
-);
-CREATE INDEX recent_writes_slot_idx ON paxoskv.recent_writes (slot);
-ALTER TABLE paxoskv.recent_writes ALTER entries SET STORAGE EXTERNAL, REPLICA IDENTITY FULL;
-
--- paxoskv.ddl_history cannot be restored, because it must match the log.  pg_dump takes its rows as those of this table instead.
-CREATE TABLE paxoskv.dumped_definitions (
-	slot bigint PRIMARY KEY,
-	sql text NOT NULL,
-	inputs bytea
-);
-
--- Roles that run pg_dump have privileges on the view, not on its table, but pg_dump forbids reading views.  This function allows
--- that for one query, which runs with the caller's privileges.  A SET clause would fail before PostgreSQL 15.8 and 16.4.
-CREATE FUNCTION paxoskv.read_definitions()
-RETURNS SETOF paxoskv.dumped_definitions
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	restricted text := current_setting('restrict_nonsystem_relation_kind', true);
-BEGIN
-	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
-	RETURN QUERY SELECT slot, sql, inputs FROM paxoskv.definitions;
-	PERFORM set_config('restrict_nonsystem_relation_kind', restricted, true) WHERE restricted IS NOT NULL;
-END
-$$;
-COMMENT ON FUNCTION paxoskv.read_definitions() IS 'the rows of paxoskv.definitions, for pg_dump';
-GRANT EXECUTE ON FUNCTION paxoskv.read_definitions() TO PUBLIC;
-
-SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
-	'WHERE NOT EXISTS (SELECT FROM paxoskv.read_definitions())'
-		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.read_definitions() WHERE sql OPERATOR(pg_catalog.<>) ''''');
-
-CREATE FUNCTION @extschema@.paxos_dump_tables()
-RETURNS SETOF text
-AS 'MODULE_PATHNAME', 'paxos_dump_tables'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
-
-CREATE FUNCTION paxoskv.restore_ddl(sql text, clock timestamptz)
-RETURNS bigint
-AS 'MODULE_PATHNAME', 'paxoskv_restore_ddl'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
-
-COMMENT ON COLUMN paxoskv.definitions.inputs IS 'timestamp and column values from the node that issued the statement';
-COMMENT ON COLUMN paxoskv.table_state.added IS 'values with which trailing columns were added; excluded from the hash';
-COMMENT ON TABLE paxoskv.recent_writes IS 'recently updated or deleted replicated rows, for conflict detection';
-COMMENT ON COLUMN paxoskv.recent_writes.slot IS 'slot of the newest entry';
-COMMENT ON COLUMN paxoskv.recent_writes.entries IS 'slot and hash of each replaced row';
-COMMENT ON TABLE paxoskv.dumped_definitions IS 'DDL history of the source cluster, after restoring a dump';
-COMMENT ON COLUMN paxoskv.dumped_definitions.slot IS 'as in paxoskv.definitions';
-COMMENT ON COLUMN paxoskv.dumped_definitions.sql IS 'as in paxoskv.definitions';
-COMMENT ON COLUMN paxoskv.dumped_definitions.inputs IS 'as in paxoskv.definitions';
-COMMENT ON FUNCTION @extschema@.paxos_dump_tables() IS 'returns a psql script that restores all multi-writer tables';
-COMMENT ON FUNCTION paxoskv.restore_ddl(text, timestamptz) IS 'paxos_define() as of an earlier time, for the scripts of paxos_dump_tables()';
-
-REVOKE ALL ON paxoskv.recent_writes, paxoskv.dumped_definitions FROM PUBLIC;
-REVOKE ALL ON FUNCTION @extschema@.paxos_dump_tables(), paxoskv.restore_ddl(text, timestamptz) FROM PUBLIC;
-
--- ---------------------------------------------------------------- replicated schemas (primary mode)
-
--- None of these tables is dumped: a restored database has ordinary schemas, which can be replicated again.
-CREATE TABLE paxoskv.replicated_objects (
-	kind "char" NOT NULL,
-	name name NOT NULL,
-	PRIMARY KEY (kind, name)
-);
-
-CREATE TABLE paxoskv.schema_history (
-	number bigint PRIMARY KEY,
-	step bytea NOT NULL
-);
-
-CREATE TABLE paxoskv.replay_queue (
-	slot bigint PRIMARY KEY,
-	term bigint NOT NULL,
-	previous bigint NOT NULL,
-	is_last boolean NOT NULL,
-	steps bytea NOT NULL
-) WITH (
-	vacuum_truncate = off,
-	toast.vacuum_truncate = off
-);
-ALTER TABLE paxoskv.replay_queue ALTER steps SET STORAGE EXTERNAL;
-
-CREATE VIEW paxoskv.schemas WITH (security_barrier) AS
-SELECT o.name FROM paxoskv.replicated_objects AS o WHERE o.kind OPERATOR(pg_catalog.=) 's'
-	AND NOT EXISTS (SELECT FROM paxoskv.replicated_objects AS incomplete WHERE incomplete.kind OPERATOR(pg_catalog.=) 'i');
-
-CREATE FUNCTION @extschema@.paxos_replicate(schema name, definitions text DEFAULT NULL)
-RETURNS bigint
-AS 'MODULE_PATHNAME', 'paxos_replicate'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
-
-CREATE FUNCTION @extschema@.paxos_replicate(schemas name[], definitions text)
-RETURNS bigint
-AS 'MODULE_PATHNAME', 'paxos_replicate_many'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
-
-CREATE FUNCTION @extschema@.paxos_stop_replicating(schema name)
-RETURNS bigint
-AS 'MODULE_PATHNAME', 'paxos_stop_replicating'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
+-- ---------------------------------------------------------------- physical mode
 
 CREATE FUNCTION @extschema@.paxos_transfer_primary(node_id integer)
 RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_transfer_primary'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-COMMENT ON TABLE paxoskv.replicated_objects IS 'schemas, roles and extensions that are replicated through the primary';
-COMMENT ON COLUMN paxoskv.replicated_objects.kind IS 's = schema, r = role, e = extension';
-COMMENT ON COLUMN paxoskv.replicated_objects.name IS 'name of the object';
-COMMENT ON TABLE paxoskv.schema_history IS 'the last replicated DDL statement, if its index may still have to be built';
-COMMENT ON COLUMN paxoskv.schema_history.number IS 'position in the history';
-COMMENT ON COLUMN paxoskv.schema_history.step IS 'the statement and its environment, encoded; may contain password verifiers';
-COMMENT ON TABLE paxoskv.replay_queue IS 'committed transactions of the primary that this node has not replayed yet';
-COMMENT ON COLUMN paxoskv.replay_queue.slot IS 'slot of this part of a transaction; negated if the row only records that the tables have the transaction';
-COMMENT ON COLUMN paxoskv.replay_queue.term IS 'term in which it was submitted';
-COMMENT ON COLUMN paxoskv.replay_queue.previous IS 'slot of the previous part of the transaction, or 0';
-COMMENT ON COLUMN paxoskv.replay_queue.is_last IS 'whether the transaction takes effect with this part';
-COMMENT ON COLUMN paxoskv.replay_queue.steps IS 'the changes, encoded';
-COMMENT ON VIEW paxoskv.schemas IS 'schemas that are replicated through the primary';
-COMMENT ON COLUMN paxoskv.schemas.name IS 'name of the schema';
-COMMENT ON FUNCTION @extschema@.paxos_replicate(name, text) IS
-	'replicates a schema through the primary, and returns the term; the first call makes this node the primary';
-COMMENT ON FUNCTION @extschema@.paxos_replicate(name[], text) IS 'replicates several schemas, which may depend on each other';
-COMMENT ON FUNCTION @extschema@.paxos_stop_replicating(name) IS
-	'stops replicating a schema, or all if it is NULL; each node keeps its copy';
 COMMENT ON FUNCTION @extschema@.paxos_transfer_primary(integer) IS 'makes another node the primary, and returns its term';
 
-REVOKE ALL ON paxoskv.replicated_objects, paxoskv.schema_history, paxoskv.replay_queue, paxoskv.schemas FROM PUBLIC;
-REVOKE ALL ON FUNCTION @extschema@.paxos_replicate(name, text), @extschema@.paxos_replicate(name[], text),
-	@extschema@.paxos_stop_replicating(name), @extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
-GRANT SELECT ON paxoskv.schemas TO pg_monitor;
+REVOKE ALL ON FUNCTION @extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
+
+-- ---------------------------------------------------------------- what remains of the table engines of 0.7.0
+
+-- A snapshot or a backup can bring rows for this table, and they count in the state hash.
+CREATE TABLE paxoskv.ddl_history (
+	slot bigint PRIMARY KEY,
+	sql text NOT NULL,
+	inputs bytea
+);
+
+-- Every dump of 0.7.0 that includes the keys has a COPY for this table.
+CREATE TABLE paxoskv.dumped_definitions (
+	slot bigint PRIMARY KEY,
+	sql text NOT NULL,
+	inputs bytea
+);
+
+-- After a grant on all functions, such a dump also names this one.
+CREATE FUNCTION @extschema@.paxos_execute(
+	sql text, params text[] DEFAULT NULL, consistency text DEFAULT NULL, request_id text DEFAULT NULL)
+RETURNS jsonb
+AS 'MODULE_PATHNAME', 'paxos_execute'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON TABLE paxoskv.ddl_history IS 'what the multi-writer tables of earlier versions have left in the state hash';
+COMMENT ON COLUMN paxoskv.ddl_history.slot IS 'slot of the command';
+COMMENT ON COLUMN paxoskv.ddl_history.sql IS 'text of the statement';
+COMMENT ON COLUMN paxoskv.ddl_history.inputs IS 'values from the node that issued the statement, encoded';
+COMMENT ON TABLE paxoskv.dumped_definitions IS 'unused; lets the dumps of earlier versions load';
+COMMENT ON COLUMN paxoskv.dumped_definitions.slot IS 'as in paxoskv.ddl_history';
+COMMENT ON COLUMN paxoskv.dumped_definitions.sql IS 'as in paxoskv.ddl_history';
+COMMENT ON COLUMN paxoskv.dumped_definitions.inputs IS 'as in paxoskv.ddl_history';
+COMMENT ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) IS 'always fails; lets the dumps of earlier versions load';
+
+REVOKE ALL ON paxoskv.ddl_history, paxoskv.dumped_definitions FROM PUBLIC;
+REVOKE ALL ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) FROM PUBLIC;
 
 -- ---------------------------------------------------------------- watching keys
 
@@ -1637,7 +1445,7 @@ SELECT greatest((SELECT pg_catalog.max(a.last_backup_at) FROM paxoskv.archives A
 	WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
 		AND k.key OPERATOR(pg_catalog.=) 'last_backup'::pg_catalog.text)) AS backup_at;
 
-COMMENT ON FUNCTION @extschema@.paxos_backup_report(timestamptz) IS 'records the time of a backup in primary mode; called by paxosctl backup';
+COMMENT ON FUNCTION @extschema@.paxos_backup_report(timestamptz) IS 'records the time of a backup; called by paxosctl backup';
 COMMENT ON VIEW paxoskv.last_backup IS 'the newest backup that has been reported, as one row';
 COMMENT ON COLUMN paxoskv.last_backup.backup_at IS 'time of its snapshot; NULL if there is none yet';
 
@@ -1819,15 +1627,6 @@ REVOKE ALL ON FUNCTION paxoskv.read_pins() FROM PUBLIC;
 REVOKE ALL ON paxoskv.pinned_sessions FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_pins() TO pg_monitor;
 GRANT SELECT ON paxoskv.pinned_sessions TO pg_monitor;
-
-CREATE FUNCTION paxoskv.read_obstacles(schemas name[])
-RETURNS TABLE (message text, detail text, hint text)
-AS 'MODULE_PATHNAME', 'paxoskv_read_obstacles'
-LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
-
-COMMENT ON FUNCTION paxoskv.read_obstacles(name[]) IS 'everything that paxos_replicate() would refuse in these schemas; called by paxosctl';
-
-REVOKE ALL ON FUNCTION paxoskv.read_obstacles(name[]) FROM PUBLIC;
 
 -- ---------------------------------------------------------------- increments
 

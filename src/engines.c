@@ -11,8 +11,6 @@
 
 const Controller *controller = NULL;
 
-#ifdef WITHOUT_ENGINES
-
 const TableEngine *const *table_engines = (const TableEngine *const[]){NULL};
 const EngineHooks *const *engine_hooks = (const EngineHooks *const[]){NULL};
 const Replicator *replicator = NULL;
@@ -20,23 +18,6 @@ const Replicator *replicator = NULL;
 void engines_wake(void)
 {
 }
-
-#else
-
-#include "frozen/engines.h"
-
-const TableEngine *const *table_engines =
-	(const TableEngine *const[]){&multiwriter_engine, &logical_engine, NULL};
-const EngineHooks *const *engine_hooks =
-	(const EngineHooks *const[]){&multiwriter_hooks, &logical_hooks, NULL};
-const Replicator *replicator = &logical_replicator;
-
-void engines_wake(void)
-{
-	idle_wake();
-}
-
-#endif
 
 /* Physical mode replicates the whole server, so it takes the place of the other engines. */
 bool engines_choose(void)

@@ -42,12 +42,12 @@
 #include "store/engine/hooks.h"
 #include "store/leases/lease.h"
 #include "store/planner/planner.h"
-#include "serving/guard/guard_setting.h"
 #include "serving/relay/prober.h"
 #include "serving/relay/relay.h"
 #include "serving/session/effects.h"
 #include "serving/session/process_ids.h"
 #include "serving/session/session.h"
+#include "store/legacy/table_engines.h"
 #include "store/protect/protect.h"
 #include "store/shards/request_id.h"
 #include "store/shards/route.h"
@@ -139,7 +139,6 @@ static PlannedStmt *on_planner(Query *query, const char *text, int options, Para
 	PlannedStmt *plan;
 
 	barrier_views_rewrite(query);
-	guard_setting_hide_from_dump(query, text);
 	plan = next_planner(query, text, options, parameters);
 	plain_reads_after_planning(had_used_snapshot);
 	return plan;
@@ -212,6 +211,7 @@ static void on_executor_start(QueryDesc *query, int flags)
 {
 	if (doomed_reason != NULL)
 		doomed_check_statement(NULL);
+	engines_check_plan(query->plannedstmt);
 	session_check_statement(NULL);
 	protect_check_reads(query->plannedstmt);
 	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY))
@@ -380,6 +380,7 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		/* A call by the fast-path interface, as for a large object, runs no statement. */
 		if (debug_query_string == NULL)
 			plain_reads_note_snapshot();
+		engines_check_function(object);
 		admin_functions_check_caller(object);
 		local_effects_note_function(object);
 		session_note_function(object);
@@ -526,6 +527,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	call.engines = engine_hooks;
 	if (doomed_reason != NULL)
 		doomed_check_statement(statement->utilityStmt);
+	engines_check_utility(statement->utilityStmt);
 	session_before_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
 	call.utility.statement = statement = protect_omit_from_dump(statement, text);
 	foreach_hook (engine, before_utility)
@@ -533,7 +535,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	protect_check_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
 	read_set_note_utility(statement->utilityStmt);
 	local_effects_note_utility(statement->utilityStmt);
-	call.utility.statement = grant_name_all_overloads(copy_definitions_by_query(statement));
+	call.utility.statement = grant_name_all_overloads(statement);
 	local_effects_note_statement(false);
 	run_utility(&call);
 	if (may_use_snapshot)

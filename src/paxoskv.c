@@ -15,6 +15,8 @@
 #include "hooks.h"
 #include "serving/guard/login_guard.h"
 #include "serving/health/readiness.h"
+#include "store/catalog/store_tables.h"
+#include "store/client/client.h"
 #include "store/configuration/trial.h"
 #include "store/engine/engine.h"
 #include "store/shared/restart.h"
@@ -25,18 +27,15 @@ PG_MODULE_MAGIC;
 
 extern PGDLLEXPORT void _PG_init(void);
 
-static bool has_replicated_tables(void)
+/* Where a table engine is still in use, each statement is refused with a better explanation than the login guard has. */
+static bool has_store(void)
 {
-	bool has_any = false;
-
-	foreach_engine (engine, is_in_use)
-		has_any = has_any || engine->is_in_use();
-	return has_any;
+	return client_in_store_database() && OidIsValid(store_find_relation("kv"));
 }
 
 void _PG_init(void)
 {
-	static GuardedNode node = {has_replicated_tables};
+	static GuardedNode node = {has_store};
 
 	if (!process_shared_preload_libraries_in_progress)
 		return;

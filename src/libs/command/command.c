@@ -445,3 +445,20 @@ enum decode_result entry_check(const struct paxos_entry *entry, const char **wha
 		return result;
 	return header.kind == ENTRY_COMMAND ? command_check(entry, what) : control_check(entry, &header, what);
 }
+
+/* K11: a lease call with a request ID has ENTRY_FEATURE_TABLES too, but only for the operation that stores its answer. */
+bool entry_needs_engine(const struct paxos_entry *entry)
+{
+	struct command_reader reader;
+	struct operation operation;
+
+	if (command_open(&reader, entry) != DECODE_OK)
+		return false;
+	if ((reader.header.features & ENTRY_FEATURE_STEPS) != 0)
+		return true;
+	while ((reader.header.features & ENTRY_FEATURE_TABLES) != 0 &&
+		   command_next(&reader, &operation) == DECODE_OK)
+		if (operation_is_of_tables(&operation) && operation.kind != OPERATION_STATEMENT)
+			return true;
+	return false;
+}

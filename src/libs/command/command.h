@@ -68,4 +68,7 @@ uint32_t operation_version(const struct operation *operation, const char **featu
 /* T4: checks a whole entry of any kind, as apply would; *what says in words what is wrong or unknown. */
 enum decode_result entry_check(const struct paxos_entry *entry, const char **what);
 
+/* Whether the entry is a command that only the table engines of 0.7.0 can apply. */
+bool entry_needs_engine(const struct paxos_entry *entry);
+
 #endif /* PAXOSKV_COMMAND_COMMAND_H */

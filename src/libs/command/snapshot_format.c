@@ -155,3 +155,49 @@ bool log_chunk_next(LogChunkReader *reader, uint64_t *slot, struct paxos_entry *
 	*slot = reader->slot++;
 	return true;
 }
+
+/* ---------------------------------------------------------------- the table engines of 0.7.0 */
+
+#define QUEUED_IS_LAST_AT 24
+
+bool snapshot_get_definition(const SnapshotChunk *chunk, const uint8_t *payload,
+							 SnapshotDefinition *definition)
+{
+	uint64_t used = chunk->kind == CHUNK_DEFINITION_2 ? 12 : 8;
+
+	if ((chunk->kind != CHUNK_DEFINITION && chunk->kind != CHUNK_DEFINITION_2) || chunk->length < used)
+		return false;
+	*definition = (SnapshotDefinition){.slot = get_u64(payload)};
+	if (chunk->kind == CHUNK_DEFINITION_2)
+	{
+		definition->inputs = payload + used;
+		definition->inputs_length = get_u32(payload + 8);
+		if (definition->inputs_length > chunk->length - used)
+			return false;
+		used += definition->inputs_length;
+	}
+	definition->sql = (const char *) payload + used;
+	definition->sql_length = chunk->length - used;
+	return true;
+}
+
+/* An empty statement had no effect. */
+static bool defines_object(const SnapshotDefinition *definition)
+{
+	return definition->sql_length > 0 &&
+		   (definition->sql_length != strlen(SNAPSHOT_RELEASE_SQL) ||
+			memcmp(definition->sql, SNAPSHOT_RELEASE_SQL, definition->sql_length) != 0);
+}
+
+/* Recent writes and the parts of unfinished transactions outlast their engine, and mean nothing without it. */
+bool snapshot_chunk_needs_engine(const SnapshotChunk *chunk, const uint8_t *payload)
+{
+	SnapshotDefinition definition;
+
+	if (snapshot_get_definition(chunk, payload, &definition))
+		return defines_object(&definition);
+	if (chunk->kind == CHUNK_QUEUED)
+		return chunk->length <= QUEUED_IS_LAST_AT || payload[QUEUED_IS_LAST_AT] != 0;
+	return chunk->kind == CHUNK_TABLE || chunk->kind == CHUNK_ADDED || chunk->kind == CHUNK_SEQUENCE ||
+		   chunk->kind == CHUNK_STEPS || (chunk->kind == CHUNK_ROWS && chunk->table == SNAPSHOT_REPLICATED);
+}

@@ -131,6 +131,24 @@ extern uint32_t snapshot_put_header(uint8_t bytes[SNAPSHOT_HEADER_MAX], const Sn
 /* Points into the bytes.  False: it is none, or of another version. */
 extern bool snapshot_get_header(const uint8_t *bytes, uint64_t length, SnapshotHeader *header);
 
+/* The statement with which a cluster of 0.7.0 has left the multi-writer tables.  It replaced the whole DDL history. */
+#define SNAPSHOT_RELEASE_SQL "ALTER EXTENSION paxoskv DROP SCHEMA replicated"
+
+typedef struct SnapshotDefinition
+{
+	uint64_t slot;
+	const uint8_t *inputs; /* NULL in a CHUNK_DEFINITION */
+	uint32_t inputs_length;
+	const char *sql;
+	uint64_t sql_length;
+} SnapshotDefinition;
+
+/* Points into the payload.  Returns false unless it is a valid CHUNK_DEFINITION or CHUNK_DEFINITION_2. */
+extern bool snapshot_get_definition(const SnapshotChunk *chunk, const uint8_t *payload,
+									SnapshotDefinition *definition);
+/* Whether the chunk has data that only the table engines of 0.7.0 can load.  The entries of a CHUNK_LOG are not examined. */
+extern bool snapshot_chunk_needs_engine(const SnapshotChunk *chunk, const uint8_t *payload);
+
 /* Walks a CHUNK_LOG: 8 slot of the first entry, and then 4 length and the bytes of each. */
 typedef struct LogChunkReader
 {

@@ -9,16 +9,11 @@
 #include "libs/command/log_compare.h"
 #include "libs/command/state_compare.h"
 
-/* W22: which commands on replicated tables a node's database can apply. */
-enum table_support
-{
-	TABLES_UNREPORTED = 0,    /* a node that has not been heard from */
-	TABLES_UNKNOWN = 1,       /* the node has not looked into its database yet */
-	TABLES_OLD_EXTENSION = 2, /* none: the extension's objects are those of 0.2.0 */
-	TABLES_SCHEMA_TAKEN = 3,  /* none: the name "replicated" belongs to a user's schema */
-	TABLES_FORMAT_1 = 4,
-	TABLES_FORMAT_2 = 5
-};
+/*
+ * What every node reports as its "table_support".  A peer of 0.7.0 then refuses to begin using either table engine, but allows privileges and
+ * quotas.  The field can be deleted in 0.9.0.
+ */
+#define TABLES_SCHEMA_TAKEN 3
 
 #define STATE_CONFIGURATION_MAX 6144
 
@@ -153,7 +148,7 @@ struct state_message
 
 	struct paxos_slots lost; /* there the sender has acknowledged writes that others lost; first 0: none */
 
-	uint32_t table_support; /* enum table_support */
+	uint32_t table_support; /* TABLES_SCHEMA_TAKEN */
 
 	/* T6 */
 	bool stopped;        /* its apply worker has stopped */

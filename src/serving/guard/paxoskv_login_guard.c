@@ -1,8 +1,9 @@
 /*
  * paxoskv_login_guard.c - refuses logins to a copy of a replicated database that paxoskv does not keep current.
  *
- * The database names this library in local_preload_libraries (see guard_setting.c), so PostgreSQL loads it at the end of each
- * login even if paxoskv is not preloaded or its extension has been dropped.
+ * The table engines of 0.7.0 named this library in the database's local_preload_libraries, so PostgreSQL loads it at the end of each
+ * login even if paxoskv is not preloaded or its extension has been dropped.  The update of the extension to 0.8.0 removes that setting.
+ * Until then, every login would fail without this library.
  */
 #include "postgres.h"
 

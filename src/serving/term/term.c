@@ -516,7 +516,10 @@ Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
 	if (PG_ARGISNULL(0))
 		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 						errmsg("parameter \"%s\" must not be null", "node_id")));
-	if (replicator == NULL)
-		elog(ERROR, "this build of paxoskv has no primary mode");
+	if (!paxoskv_physical)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this cluster has no primary"),
+				 errdetail("Only a cluster in physical mode has one."),
+				 errhint("To choose the leader of the log, use paxos_transfer_leader().")));
 	PG_RETURN_INT64((int64) replicator->transfer((uint32) PG_GETARG_INT32(0)));
 }

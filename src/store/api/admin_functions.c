@@ -33,7 +33,7 @@
 
 /* Every function of the extension is administrative unless it is listed here.  The most frequent calls come first. */
 static const char *const ordinary_functions[] = {
-	/* keys and tables */
+	/* keys */
 	"paxos_get", "paxos_put", "may_read", "paxos_txn", "paxos_get_bytea", "paxos_get_row", "paxos_get_many",
 	"paxos_range", "paxos_prefix", "paxos_sync", "paxos_wait", "paxos_watch", "paxos_watch_stream",
 	"paxos_put_bytea", "paxos_batch", "paxos_batch_json", "paxos_insert", "paxos_update", "paxos_cas",
@@ -54,7 +54,7 @@ static const char *const ordinary_functions[] = {
 	"paxos_backup", "paxos_archive_read", "paxos_archive_report", "paxos_archive_drop", "paxos_hold_shards",
 	"paxos_release_shards", "paxos_backup_report", NULL};
 
-/* Earlier manuals grant these to operators by name.  A blanket grant may hide such a grant, so calls are refused only after the update to 0.7.0. */
+/* The install script grants these to paxoskv_admin. */
 static const char *const operator_functions[] = {
 	/* maintenance */
 	"paxos_clear", "paxos_clear_all", "paxos_log", "paxos_trim", "paxos_verify", "paxos_resync",
@@ -63,14 +63,12 @@ static const char *const operator_functions[] = {
 	"paxos_add_node", "paxos_remove_node", "paxos_replace_node", "paxos_move_node", "paxos_set_nodes",
 	"paxos_transfer_leader", "paxos_alter_node", "paxos_set_write_quorum", "paxos_transfer_primary",
 	/* shards */
-	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard", NULL};
+	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard",
+	/* privileges, quotas and history */
+	"paxos_grant", "paxos_revoke", "paxos_restrict", "paxos_unrestrict", "paxos_set_quota",
+	"paxos_drop_quota", "paxos_keep_history", "read_grants", NULL};
 
-/* The install script grants these to paxoskv_admin, along with those above. */
-static const char *const policy_functions[] = {"paxos_grant",        "paxos_revoke",    "paxos_restrict",
-											   "paxos_unrestrict",   "paxos_set_quota", "paxos_drop_quota",
-											   "paxos_keep_history", "read_grants",     NULL};
-
-/* For each of the two schemas, one that 0.3.0 had and one that 0.4.0 added. */
+/* For each of the two schemas, one that 0.3.0 had and one that 0.4.0 added.  The update to 0.8.0 drops the first and the last. */
 static const char *const markers[] = {"paxos_define", "paxos_restore_finish", "extension_created",
 									  "restore_ddl", NULL};
 
@@ -133,8 +131,7 @@ static bool is_installed_grant(Form_pg_proc function, Oid role)
 		return false;
 	if (strcmp(name, "shard_call") == 0)
 		return role == get_role_oid(SHARD_ROLE, true);
-	return (is_listed(name, operator_functions) || is_listed(name, policy_functions)) &&
-		   role == get_role_oid(ADMIN_ROLE, true);
+	return is_listed(name, operator_functions) && role == get_role_oid(ADMIN_ROLE, true);
 }
 
 /* Returns the roles in a function's ACL, except for its owner and those that the install script puts there. */
@@ -225,16 +222,22 @@ PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)
 	return statement;
 }
 
+/* This also revokes what the role has granted to others. */
+static void revoke_from(Form_pg_proc function, Oid role)
+{
+	const char *name = format_procedure_qualified(function->oid);
+
+	if (SPI_exec(psprintf("REVOKE ALL ON ROUTINE %s FROM %s CASCADE", name, quote_grantee(role)), 0) !=
+		SPI_OK_UTILITY)
+		elog(ERROR, "could not revoke the privileges on function %s", name);
+}
+
 static void revoke_from_others(HeapTuple function)
 {
-	const char *name = format_procedure_qualified(((Form_pg_proc) GETSTRUCT(function))->oid);
-	List *roles = other_grantees_of(function);
 	ListCell *cell;
 
-	foreach (cell, roles)
-		if (SPI_exec(psprintf("REVOKE ALL ON ROUTINE %s FROM %s", name, quote_grantee(lfirst_oid(cell))),
-					 0) != SPI_OK_UTILITY)
-			elog(ERROR, "could not revoke the privileges on function %s", name);
+	foreach (cell, other_grantees_of(function))
+		revoke_from((Form_pg_proc) GETSTRUCT(function), lfirst_oid(cell));
 }
 
 void admin_functions_revoke_defaults(void)
@@ -270,6 +273,26 @@ static List *grantees_of_marker(const char *name, Oid *schema)
 	}
 	ReleaseSysCacheList(candidates);
 	return roles;
+}
+
+void admin_functions_revoke_blanket(const char *marker)
+{
+	Oid schema = InvalidOid;
+	List *roles = grantees_of_marker(marker, &schema);
+	List *routines = roles != NIL ? routines_in(schema) : NIL;
+	ListCell *cell;
+
+	SPI_connect();
+	foreach (cell, routines)
+	{
+		Form_pg_proc function = (Form_pg_proc) GETSTRUCT((HeapTuple) lfirst(cell));
+		ListCell *role;
+
+		foreach (role, is_administrative(function) ? roles : NIL)
+			if (!is_installed_grant(function, lfirst_oid(role)))
+				revoke_from(function, lfirst_oid(role));
+	}
+	SPI_finish();
 }
 
 static bool has_blanket_grant(Oid role, Oid schema)
@@ -323,8 +346,7 @@ static void check_grants(HeapTuple tuple)
 			return;
 		blanket = cell;
 	}
-	if (blanket != NULL && is_administrative(function) &&
-		(!is_listed(NameStr(function->proname), operator_functions) || store_has_extension_version("0.7.0")))
+	if (blanket != NULL && is_administrative(function))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for function %s", NameStr(function->proname)),

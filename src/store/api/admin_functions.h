@@ -20,4 +20,7 @@ extern void admin_functions_check_caller(Oid function);
 /* Returns a warning for paxos_status() if a blanket grant includes them, or else the empty string. */
 extern const char *admin_functions_warning(void);
 
+/* Revokes the administrative functions from the roles whose blanket grant this marker reveals. */
+extern void admin_functions_revoke_blanket(const char *marker);
+
 #endif /* PAXOSKV_API_ADMIN_FUNCTIONS_H */

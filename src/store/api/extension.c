@@ -1,5 +1,5 @@
 /*
- * extension.c - CREATE EXTENSION, and GRANT and COPY on the extension's objects.
+ * extension.c - CREATE EXTENSION, ALTER EXTENSION UPDATE, and GRANT on the extension's objects.
  */
 #include "postgres.h"
 
@@ -19,10 +19,12 @@
 #include "store/api/extension.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/settings.h"
 
 PG_FUNCTION_INFO_V1(paxoskv_extension_created);
 PG_FUNCTION_INFO_V1(paxoskv_library_0_5_0);
+PG_FUNCTION_INFO_V1(paxoskv_prepare_0_8_0);
 
 /* The worker would not find an extension that is not committed yet. */
 static bool created_here = false;
@@ -89,6 +91,21 @@ Datum paxoskv_library_0_5_0(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
+/* The update script calls this before it drops the objects of the table engines. */
+Datum paxoskv_prepare_0_8_0(PG_FUNCTION_ARGS)
+{
+	if (!creating_extension)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("this function can only be called by ALTER EXTENSION paxoskv UPDATE")));
+	engines_refuse_if_in_use();
+	/* Otherwise the remaining grants would be recorded as the extension's own, and pg_dump would omit them. */
+	creating_extension = false;
+	admin_functions_revoke_blanket("paxos_define");
+	admin_functions_revoke_blanket("restore_ddl");
+	creating_extension = true;
+	PG_RETURN_VOID();
+}
+
 /* ---------------------------------------------------------------- GRANT by function name */
 
 /*
@@ -149,43 +166,5 @@ PlannedStmt *grant_name_all_overloads(PlannedStmt *statement)
 		return statement;
 	statement = copyObject(statement);
 	((GrantStmt *) statement->utilityStmt)->objects = objects;
-	return statement;
-}
-
-static bool is_definitions_view(const RangeVar *name)
-{
-	Oid view = name != NULL && strcmp(name->relname, "definitions") == 0
-				   ? RangeVarGetRelid(name, NoLock, true)
-				   : InvalidOid;
-
-	return OidIsValid(view) && get_rel_relkind(view) == RELKIND_VIEW &&
-		   get_rel_namespace(view) == get_namespace_oid(PAXOSKV_SCHEMA, true);
-}
-
-PlannedStmt *copy_definitions_by_query(PlannedStmt *statement)
-{
-	CopyStmt *copy = (CopyStmt *) statement->utilityStmt;
-	SelectStmt *select;
-	ListCell *cell;
-
-	if (!IsA(copy, CopyStmt) || copy->is_from || !is_definitions_view(copy->relation))
-		return statement;
-	statement = copyObject(statement);
-	copy = (CopyStmt *) statement->utilityStmt;
-	select = makeNode(SelectStmt);
-	select->fromClause = list_make1(copy->relation);
-	foreach (cell, copy->attlist != NIL ? copy->attlist : list_make1(makeNode(A_Star)))
-	{
-		ColumnRef *column = makeNode(ColumnRef);
-		ResTarget *target = makeNode(ResTarget);
-
-		column->fields = list_make1(lfirst(cell));
-		column->location = target->location = -1;
-		target->val = (Node *) column;
-		select->targetList = lappend(select->targetList, target);
-	}
-	copy->query = (Node *) select;
-	copy->relation = NULL;
-	copy->attlist = NIL;
 	return statement;
 }

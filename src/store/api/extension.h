@@ -17,9 +17,6 @@ extern bool extension_has_function(Oid function);
  */
 extern PlannedStmt *grant_name_all_overloads(PlannedStmt *statement);
 
-/* Turns COPY paxoskv.definitions TO into the COPY of a query, because that view was a table before 0.5.0. */
-extern PlannedStmt *copy_definitions_by_query(PlannedStmt *statement);
-
 /* Called by hooks.c: wakes the workers when CREATE EXTENSION has committed. */
 extern void extension_xact_event(XactEvent event);
 

@@ -37,8 +37,6 @@ PG_FUNCTION_INFO_V1(paxoskv_read_grants);
 PG_FUNCTION_INFO_V1(paxoskv_may_read);
 PG_FUNCTION_INFO_V1(paxoskv_may_read_support);
 
-#define PRIVILEGES_FEATURE "privileges on keys"
-#define QUOTAS_FEATURE "quotas"
 #define GRANT_COLUMNS 5
 
 /* ---------------------------------------------------------------- commands */
@@ -79,14 +77,12 @@ static void begin_change(PolicyChange *change, const char *function)
 	(void) add(change, OPERATION_PUT, POLICY_VERSION_KEY, POLICY_VERSION);
 }
 
-/* The request ID is the last argument of all these functions.  "feature" is NULL if the change needs no updated views (V7). */
-static ClientResult submit_change(const PolicyChange *change, FunctionCallInfo fcinfo, const char *feature)
+/* The request ID is the last argument of all these functions. */
+static ClientResult submit_change(const PolicyChange *change, FunctionCallInfo fcinfo)
 {
 	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
 
 	require_known_operations(change->operations, change->n);
-	if (feature != NULL)
-		require_updated_extensions(feature);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	if (shard_active_state() != NULL)
 	{
@@ -195,7 +191,7 @@ Datum paxos_grant(PG_FUNCTION_ARGS)
 	add_grants(&change, keys, BRANCH_THEN);
 	add(&change, OPERATION_PUT, POLICY_VERSION_KEY, POLICY_VERSION)->branch = BRANCH_ELSE;
 	add_grants(&change, keys, BRANCH_ELSE);
-	result = submit_change(&change, fcinfo, PRIVILEGES_FEATURE);
+	result = submit_change(&change, fcinfo);
 	if (result.succeeded)
 		ereport(NOTICE, (errmsg("partition \"%s\" is now restricted", grant.partition),
 						 errdetail("Other roles need a grant to use its keys.")));
@@ -214,7 +210,7 @@ Datum paxos_revoke(PG_FUNCTION_ARGS)
 		(void) add(&change, OPERATION_DELETE, lfirst(cell), NULL);
 	add(&change, OPERATION_PUT, policy_key(POLICY_RESTRICTED, grant.partition), "")->precondition =
 		PRECONDITION_EXISTS;
-	PG_RETURN_BOOL(submit_change(&change, fcinfo, PRIVILEGES_FEATURE).rows_removed > 0);
+	PG_RETURN_BOOL(submit_change(&change, fcinfo).rows_removed > 0);
 }
 
 Datum paxos_restrict(PG_FUNCTION_ARGS)
@@ -224,7 +220,7 @@ Datum paxos_restrict(PG_FUNCTION_ARGS)
 	begin_change(&change, "paxos_restrict()");
 	(void) add(&change, OPERATION_PUT,
 			   policy_key(POLICY_RESTRICTED, PG_ARGISNULL(0) ? "" : partition_argument(fcinfo, 0)), "");
-	PG_RETURN_INT64((int64) submit_change(&change, fcinfo, PRIVILEGES_FEATURE).revision);
+	PG_RETURN_INT64((int64) submit_change(&change, fcinfo).revision);
 }
 
 /*
@@ -241,7 +237,7 @@ Datum paxos_unrestrict(PG_FUNCTION_ARGS)
 	if (PG_ARGISNULL(0))
 	{
 		(void) add(&change, OPERATION_DELETE, POLICY_RESTRICTED, NULL);
-		PG_RETURN_BOOL(submit_change(&change, fcinfo, PRIVILEGES_FEATURE).rows_removed > 0);
+		PG_RETURN_BOOL(submit_change(&change, fcinfo).rows_removed > 0);
 	}
 	partition = partition_argument(fcinfo, 0);
 	add(&change, OPERATION_PUT, POLICY_RESTRICTED, "")->precondition = PRECONDITION_EXISTS;
@@ -253,7 +249,7 @@ Datum paxos_unrestrict(PG_FUNCTION_ARGS)
 		add(&change, OPERATION_DELETE_PREFIX, policy_grants_prefix(partition), NULL)->branch =
 			(uint8) branches[i];
 	}
-	PG_RETURN_BOOL(submit_change(&change, fcinfo, PRIVILEGES_FEATURE).rows_removed > 0);
+	PG_RETURN_BOOL(submit_change(&change, fcinfo).rows_removed > 0);
 }
 
 Datum paxoskv_read_grants(PG_FUNCTION_ARGS)
@@ -346,7 +342,7 @@ Datum paxos_set_quota(PG_FUNCTION_ARGS)
 	limits.bytes = limit_argument(fcinfo, 1, "max_bytes");
 	limits.keys = limit_argument(fcinfo, 2, "max_keys");
 	(void) add(&change, OPERATION_PUT, policy_key(POLICY_QUOTA, partition), usage_to_text(limits));
-	PG_RETURN_INT64((int64) submit_change(&change, fcinfo, QUOTAS_FEATURE).revision);
+	PG_RETURN_INT64((int64) submit_change(&change, fcinfo).revision);
 }
 
 Datum paxos_drop_quota(PG_FUNCTION_ARGS)
@@ -358,7 +354,7 @@ Datum paxos_drop_quota(PG_FUNCTION_ARGS)
 	partition = partition_argument(fcinfo, 0);
 	(void) add(&change, OPERATION_DELETE, policy_key(POLICY_QUOTA, partition), NULL);
 	(void) add(&change, OPERATION_DELETE, policy_key(POLICY_USAGE, partition), NULL);
-	PG_RETURN_BOOL(submit_change(&change, fcinfo, QUOTAS_FEATURE).rows_removed > 0);
+	PG_RETURN_BOOL(submit_change(&change, fcinfo).rows_removed > 0);
 }
 
 /* ---------------------------------------------------------------- histories */
@@ -408,7 +404,7 @@ Datum paxos_keep_history(PG_FUNCTION_ARGS)
 	if (PG_ARGISNULL(1))
 	{
 		(void) add(&change, OPERATION_DELETE, key, NULL);
-		PG_RETURN_INT64((int64) submit_change(&change, fcinfo, NULL).revision);
+		PG_RETURN_INT64((int64) submit_change(&change, fcinfo).revision);
 	}
 	if (retention_ms < 1000 || retention_ms > (double) TTL_MS_MAX || max_bytes < 1)
 		ereport(ERROR,
@@ -427,5 +423,5 @@ Datum paxos_keep_history(PG_FUNCTION_ARGS)
 		max_bytes = strtoi64(limits + strcspn(limits, " "), NULL, 10);
 	(void) add(&change, OPERATION_PUT, key,
 			   psprintf(INT64_FORMAT " " INT64_FORMAT, (int64) retention_ms, max_bytes));
-	PG_RETURN_INT64((int64) submit_change(&change, fcinfo, NULL).revision);
+	PG_RETURN_INT64((int64) submit_change(&change, fcinfo).revision);
 }

@@ -107,6 +107,8 @@ static const char *check_entry(const struct paxos_entry *entry)
 		return what;
 	if (header.kind == ENTRY_NOOP || header.kind == ENTRY_OPEN_SESSION || header.kind == ENTRY_STOP_SIGN)
 		return NULL;
+	if (entry_needs_engine(entry))
+		return "the command changes tables that only paxoskv 0.7.0 can replicate";
 	if (header.kind == ENTRY_COMMAND)
 		return check_operations(entry);
 	if (header.kind == ENTRY_FENCE)

@@ -13,9 +13,9 @@
 #include "store/apply/events.h"
 #include "store/apply/recount.h"
 #include "store/apply/worker.h"
-#include "libs/command/steps.h"
 #include "paxos/control.h"
 #include "store/catalog/policy_rows.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/injection.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
@@ -32,35 +32,11 @@ static void describe_operations(StringInfo text, const ApplyEntry *entry)
 		return;
 	while (command_next(&reader, &operation) == DECODE_OK)
 	{
-		if (operation.value_kind == VALUE_SQL)
-			appendStringInfoString(text, ", a DDL statement");
-		else if (!operation_type(&operation)->is_condition && !operation_type(&operation)->answers)
+		if (!operation_type(&operation)->is_condition && !operation_type(&operation)->answers)
 			n++;
 	}
 	if (n > 0)
 		appendStringInfo(text, ", with %u %s", n, n == 1 ? "operation" : "operations");
-}
-
-/*
- * M45: the primary may have acknowledged a transaction that no node has applied, and then only its tables have it.  If that node is
- * unreachable, the caller has already accepted such a loss with "force".
- */
-static void check_for_early_commit(const ApplyEntry *entry, uint32 origin)
-{
-	MembersView *members = palloc(sizeof(MembersView));
-	struct steps_key key;
-
-	if (origin == (uint32) paxoskv_node_id || !entry_has_only_steps(&entry->entry, &key))
-		return;
-	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	*members = paxos_shared->members.view;
-	LWLockRelease(paxos_shared->status_lock);
-	for (uint32 i = 0; i < members->config.n_members; i++)
-		if (members->config.members[i].node_id == origin && members->servers[i].live)
-			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-							errmsg("only node %u can skip the entry of slot %llu, because it may have "
-								   "committed that transaction",
-								   origin, (unsigned long long) entry->slot)));
 }
 
 /* Sessions and configurations are the protocol's own state: only a client's command can be done without. */
@@ -74,7 +50,12 @@ static void give_up(ApplyWorker *apply, ApplyState *state, ApplyEntry entry, con
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("cannot skip the entry of slot %llu, because it is not a client command",
 							   (unsigned long long) entry.slot)));
-	check_for_early_commit(&entry, header.node_id);
+	/* The caller gets only the message, so that has to include the remedy. */
+	if (entry_needs_engine(&entry.entry))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot skip the entry of slot %llu, because paxoskv 0.7.0 can apply it; "
+							   "reinstall that version, and follow " LEAVING_THE_ENGINES,
+							   (unsigned long long) entry.slot)));
 	initStringInfo(&text);
 	appendStringInfo(&text, "command s%llu-%llu", (unsigned long long) header.session,
 					 (unsigned long long) header.number);

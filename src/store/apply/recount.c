@@ -26,7 +26,7 @@
 #include "store/apply/recount.h"
 #include "store/catalog/kv_scan.h"
 #include "libs/command/outcome.h"
-#include "store/engine/engine.h"
+#include "store/legacy/ddl_history.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
@@ -247,18 +247,14 @@ static bool read_kept(struct state_point *kept)
 	return found;
 }
 
-static bool recount_engine(const TableEngine *engine, void *recount)
-{
-	return engine->recount == NULL || engine->recount(recount, repairs);
-}
-
 static void recount_all(Recount *recount)
 {
 	struct state_point *kept = &recount->result.kept;
 	struct state_point *found = &recount->result.found;
 
 	memset(recount, 0, sizeof(*recount));
-	engines_push_snapshot(recount_engine, recount);
+	PushActiveSnapshot(GetLatestSnapshot());
+	found->hash = ddl_history_hash(ddl_history_read(GetActiveSnapshot()));
 	found->rows = recount_table(recount, "kv", KV_COLUMNS, 2, read_kv);
 	recount->requests = recount_table(recount, "requests", REQUEST_COLUMNS, 1, read_request);
 	recount_table(recount, "void_numbers", VOID_COLUMNS, 0, read_void);

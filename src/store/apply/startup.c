@@ -21,7 +21,7 @@
 #include "store/apply/worker.h"
 #include "store/catalog/store_tables.h"
 #include "store/engine/engine.h"
-#include "store/engine/table_support.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/backlog_board.h"
 #include "store/shared/expiry_board.h"
 #include "store/shared/settings.h"
@@ -44,6 +44,22 @@ static void publish_applied(const ApplyWorker *apply)
 }
 
 /* ---------------------------------------------------------------- the state */
+
+/* Makes the changes of this transaction visible to it. */
+static void advance_snapshot(void)
+{
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+}
+
+static void store_and_reread(ApplyState *state)
+{
+	store_write_state(state);
+	advance_snapshot();
+	SPI_connect();
+	(void) store_read_state(state);
+	SPI_finish();
+}
 
 /* Unreadable rows must not keep apply from waiting for a snapshot.  Its first batch reads them again. */
 static void read_shard(ApplyWorker *apply)
@@ -86,12 +102,30 @@ static void check_cluster(ApplyWorker *apply, ApplyState *state)
 	events_begin();
 	takeover_state(state, &first, NIL);
 	state->config_changed = true;
-	store_write_state(state);
-	CommandCounterIncrement();
-	UpdateActiveSnapshotCommandId();
-	SPI_connect();
-	(void) store_read_state(state);
-	SPI_finish();
+	store_and_reread(state);
+}
+
+/*
+ * In physical mode, 0.7.0 took over a state hash that included the multi-writer tables, but left those out of its recounts.  A node that
+ * has diverged only for that reason is repaired here.
+ */
+static void forget_engines(ApplyState *state)
+{
+	Recount recount;
+
+	if (!engines_forget(&state->hash) || !state->stored)
+		return;
+	store_and_reread(state);
+	ereport(LOG, (errmsg("paxoskv has removed the former multi-writer tables from its state hash")));
+	if (state->diverged[0] == '\0')
+		return;
+	recount_tables(&recount);
+	if (recount.result.differs)
+		return;
+	store_write_diverged(NULL);
+	advance_snapshot();
+	state->diverged[0] = '\0';
+	store_and_reread(state);
 }
 
 static void read_state(ApplyWorker *apply)
@@ -106,7 +140,8 @@ static void read_state(ApplyWorker *apply)
 		log_place_read(&state.store_id, &apply->log_place);
 	SPI_finish();
 	check_cluster(apply, &state);
-	(void) table_support_publish();
+	if (paxoskv_physical)
+		forget_engines(&state);
 	applied_term_start(state.applied);
 	foreach_engine (engine, start)
 		engine->start(state.applied);
@@ -154,20 +189,39 @@ static void read_members(ApplyWorker *apply)
 
 static void report_unreadable(ApplyWorker *apply, const ErrorData *error)
 {
-	const char *advice = "";
 	char detail[512];
 
-	/* an older version's tables lack what a newer library asks for */
-	if (error->sqlerrcode == ERRCODE_UNDEFINED_COLUMN || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE)
-		advice = " If the library was updated, run ALTER EXTENSION " PAXOSKV_EXTENSION " UPDATE.";
-	snprintf(detail, sizeof(detail), "Apply cannot start: %s.%s", error->message, advice);
+	snprintf(detail, sizeof(detail), "Apply cannot start: %s.", error->message);
 	apply_report(apply, STATE_UNREADABLE, table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES, detail);
 	if (apply_is_reminder_due(apply))
-		ereport(LOG,
-				(errcode(error->sqlerrcode),
-				 errmsg("paxoskv apply could not read its tables and will retry: %s", error->message),
-				 error->detail ? errdetail_internal("%s", error->detail) : 0,
-				 errhint("If the library was updated, run ALTER EXTENSION %s UPDATE.", PAXOSKV_EXTENSION)));
+		ereport(LOG, (errcode(error->sqlerrcode),
+					  errmsg("paxoskv apply could not read its tables and will retry: %s", error->message),
+					  error->detail ? errdetail_internal("%s", error->detail) : 0));
+}
+
+/* Returns false, and reports the reason, if this version must leave the database alone. */
+static bool is_usable(ApplyWorker *apply)
+{
+	bool has_engine;
+	bool is_too_old;
+
+	apply_begin_transaction("checking the extension's version");
+	PushActiveSnapshot(GetTransactionSnapshot());
+	has_engine = !paxoskv_physical && engines_are_in_use();
+	is_too_old = !store_has_extension_version(EXTENSION_OLDEST);
+	PopActiveSnapshot();
+	worker_end_transaction();
+	if (has_engine)
+		apply_report(apply, ENGINE_IN_USE, false, "");
+	else if (is_too_old)
+	{
+		apply_report(apply, EXTENSION_TOO_OLD, false, EXTENSION_TOO_OLD_DETAIL " " EXTENSION_TOO_OLD_HINT);
+		if (apply_is_reminder_due(apply))
+			ereport(LOG, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						  errmsg("paxoskv is waiting for its extension to be updated"),
+						  errdetail(EXTENSION_TOO_OLD_DETAIL), errhint(EXTENSION_TOO_OLD_HINT)));
+	}
+	return !has_engine && !is_too_old;
 }
 
 static bool try_to_read_state(ApplyWorker *apply)
@@ -177,8 +231,11 @@ static bool try_to_read_state(ApplyWorker *apply)
 
 	PG_TRY();
 	{
-		read_state(apply);
-		done = true;
+		if (is_usable(apply))
+		{
+			read_state(apply);
+			done = true;
+		}
 	}
 	PG_CATCH();
 	{

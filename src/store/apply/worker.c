@@ -33,6 +33,7 @@
 #include "store/shared/expiry_board.h"
 #include "store/shared/injection.h"
 #include "store/engine/engine.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
@@ -207,6 +208,20 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	return BATCH_DONE;
 }
 
+static int errhint_stopped(const ApplyEntry *entry, bool of_tables)
+{
+	if (entry_needs_engine(&entry->entry))
+		return errhint(ENGINES_HINT);
+	if (of_tables)
+		return errhint("Nothing is skipped; the slot is retried every %d seconds. Fix the "
+					   "cause; resync only if this node's tables are unreadable. " RESYNC_ADVICE,
+					   STOPPED_RETRY_MS / 1000);
+	return errhint("Nothing is skipped; the slot is retried every %d seconds. Fix the "
+				   "cause; the entry may require a newer version of paxoskv. If all nodes "
+				   "have stopped, call paxos_recover() on one of them.",
+				   STOPPED_RETRY_MS / 1000);
+}
+
 /*
  * T4: stops at a slot, and says so in the log and in the status; tries it again now and then, and when there are new settings:
  * what somebody has defined in the database may be the cause, and he may mend it.  of_tables: the cause may be what is there,
@@ -222,14 +237,7 @@ static void stop_at(ApplyWorker *apply, const ApplyEntry *entry, const char *why
 	if (log_limit_pass(&apply->stopping, clock_ms(), NULL))
 		ereport(LOG, (errcode(ERRCODE_DATA_EXCEPTION),
 					  errmsg("paxoskv apply has stopped at slot %llu: %s", (unsigned long long) slot, why),
-					  of_tables
-						  ? errhint("Nothing is skipped; the slot is retried every %d seconds. Fix the "
-									"cause; resync only if this node's tables are unreadable. " RESYNC_ADVICE,
-									STOPPED_RETRY_MS / 1000)
-						  : errhint("Nothing is skipped; the slot is retried every %d seconds. Fix the "
-									"cause; the entry may require a newer version of paxoskv. If all nodes "
-									"have stopped, call paxos_recover() on one of them.",
-									STOPPED_RETRY_MS / 1000)));
+					  errhint_stopped(entry, of_tables)));
 	apply->stopped = true;
 	apply_report(apply, DATABASE_READY, true, detail);
 	while (!apply_is_hold_asked() && !apply_is_recovery_asked() && apply_wait_until(until))

@@ -23,25 +23,18 @@
 
 /* ---- manifest.c */
 
-/* Returns the fields that have to be read while DDL is locked out, and then the payload of a CHUNK_MANIFEST. */
+/* Returns the fields that describe this server, and then the payload of a CHUNK_MANIFEST. */
 extern List *manifest_describe(void);
 extern StringInfo manifest_make(List *fields, TableSize size);
-/* Adds a field of that name for each value. */
-extern List *manifest_add_all(List *fields, const char *name, const List *values);
 /* Raises an error if it is already known that the backup cannot be restored on this server. */
 extern void manifest_check(const char *payload, uint32 length);
-/* For a restore that would take the privileges of the role that is running it. */
-pg_noreturn extern void manifest_refuse_role(const char *name);
+/* For a backup or an archive with data of the table engines of 0.7.0. */
+pg_noreturn extern void backup_refuse_tables(void);
 
 /* ---- prepare.c */
 
 /* Makes the log jump, unless it is waiting for a restore already.  Returns the slot that the restored state will have. */
 extern uint64 restore_prepare(uint64 revision);
-
-/* ---- restore.c */
-
-/* Whether this process is running a restore that sets aside whatever fails (Z7). */
-extern bool restore_skips_errors;
 
 /* ---- archive.c */
 

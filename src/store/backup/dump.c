@@ -8,7 +8,6 @@
 
 #include "store/backup/backup.h"
 #include "store/backup/job.h"
-#include "store/engine/engine.h"
 #include "store/shared/shmem.h"
 #include "store/shared/throttle.h"
 #include "store/shared/workers.h"
@@ -23,7 +22,7 @@ static void write_chunk(SnapshotChunkKind kind, uint8 table, const void *payload
 	uint8 header[SNAPSHOT_CHUNK_HEADER_BYTES];
 
 	snapshot_put_chunk(header, kind, table, payload, length);
-	/* These tell the client that the snapshot is taken, and other shards must not wait for the dump of the schema (N18). */
+	/* These tell the client that the snapshot is taken, so that it can release the other shards (N18). */
 	job_write(header, sizeof(header), payload, length, kind == CHUNK_MANIFEST || kind == CHUNK_HEADER);
 	if (job_kind() != JOB_FAST_BACKUP)
 		throttle(PAUSE_FACTOR);
@@ -44,23 +43,14 @@ static void count_in(void)
 						errhint("Retry later, or use another node.")));
 }
 
-static bool begin_backup(const TableEngine *engine, void *fields)
-{
-	return engine->begin_backup == NULL || engine->begin_backup(fields);
-}
-
 static JobResult make_backup(void)
 {
-	List *fields = NIL;
 	StringInfo manifest;
 
 	count_in();
 	worker_begin_transaction("making a backup");
-	foreach_engine (engine, lock_copy)
-		engine->lock_copy();
-	engines_push_snapshot(begin_backup, &fields);
-	fields = list_concat(manifest_describe(), fields);
-	manifest = manifest_make(fields, snapshot_prepare());
+	PushActiveSnapshot(GetLatestSnapshot());
+	manifest = manifest_make(manifest_describe(), snapshot_prepare());
 	write_chunk(CHUNK_MANIFEST, 0, manifest->data, (uint64) manifest->len);
 	snapshot_write_all(write_chunk);
 	PopActiveSnapshot();

@@ -23,7 +23,6 @@
 #include "store/catalog/store_tables.h"
 #include "store/shared/clock.h"
 #include "store/shared/workers.h"
-#include "store/snapshot/load.h"
 
 #define QUEUE_BYTES (2u << 20)
 #define TEXT_BYTES 1024
@@ -240,21 +239,10 @@ static void copy_text(char to[TEXT_BYTES], const char *text)
 		memcpy(to, text, pg_mbcliplen(text, (int) strlen(text), TEXT_BYTES - 1));
 }
 
-/* A restore has this kind of worker while an engine loads or replays the users' data.  Their functions can raise any SQLSTATE. */
-static bool could_be_skipped(const ErrorData *error)
-{
-	return worker_kind == WORKER_SCHEMA_REPLAY && !restore_skips_errors && !load_is_reading_source() &&
-		   (table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES ||
-			strncmp(error->domain, "pl", 2) == 0);
-}
-
 static void report_error(JobShared *shared)
 {
 	ErrorData *error = worker_abort_transaction(TopMemoryContext);
 
-	if (could_be_skipped(error))
-		error->hint = psprintf("%s%sTo set aside whatever fails and restore the rest, use --skip-failed-ddl.",
-							   error->hint != NULL ? error->hint : "", error->hint != NULL ? " " : "");
 	copy_text(shared->message, error->message);
 	copy_text(shared->detail, error->detail);
 	copy_text(shared->hint, error->hint);

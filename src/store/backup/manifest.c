@@ -16,11 +16,8 @@
 #include "store/catalog/store_tables.h"
 #include "store/catalog/system_catalogs.h"
 #include "store/catalog/text_row.h"
-#include "store/engine/engine.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/settings.h"
-
-/* A row has at most 65535 fields.  Schemas and extensions beyond this number are only checked when they are loaded. */
-#define NAMES_MAX 10000
 
 /* ---------------------------------------------------------------- writing */
 
@@ -29,10 +26,12 @@ static List *add(List *fields, const char *name, const char *value)
 	return lappend(lappend(fields, pstrdup(name)), pstrdup(value));
 }
 
-List *manifest_add_all(List *fields, const char *name, const List *values)
+static List *add_all(List *fields, const char *name, const List *values)
 {
-	for (int i = 0; i < Min(list_length(values), NAMES_MAX); i++)
-		fields = add(fields, name, list_nth(values, i));
+	ListCell *cell;
+
+	foreach (cell, values)
+		fields = add(fields, name, lfirst(cell));
 	return fields;
 }
 
@@ -58,11 +57,11 @@ List *manifest_describe(void)
 	fields = add(fields, "node_id", psprintf("%d", paxoskv_node_id));
 	fields = add(fields, "time", psprintf(INT64_FORMAT, GetCurrentTimestamp() + UNIX_EPOCH_US));
 	fields = add(fields, "postgres", PG_MAJORVERSION);
-	fields = manifest_add_all(fields, "locale", database_column("datcollate"));
-	fields = manifest_add_all(fields, "ctype", database_column("datctype"));
-	fields = manifest_add_all(fields, "locale_provider", database_column("datlocprovider"));
-	fields = manifest_add_all(fields, "provider_locale",
-							  database_column(PG_MAJORVERSION_NUM >= 17 ? "datlocale" : "daticulocale"));
+	fields = add_all(fields, "locale", database_column("datcollate"));
+	fields = add_all(fields, "ctype", database_column("datctype"));
+	fields = add_all(fields, "locale_provider", database_column("datlocprovider"));
+	fields = add_all(fields, "provider_locale",
+					 database_column(PG_MAJORVERSION_NUM >= 17 ? "datlocale" : "daticulocale"));
 	fields = add(fields, "collation", catalog_locale());
 	return add(fields, "functions_in", own_schema());
 }
@@ -88,59 +87,29 @@ static void check_version(const char *major)
 						errhint("Restore it into a cluster that runs version %d or later.", atoi(major))));
 }
 
-/* Grants, views and defaults name paxoskv's functions with their schema. */
-static void check_own_schema(const char *name)
+void backup_refuse_tables(void)
 {
-	if (strcmp(name, own_schema()) != 0)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the backup needs extension \"%s\" in schema \"%s\"", PAXOSKV_EXTENSION, name),
-						errdetail("This node has it in schema \"%s\".", own_schema()),
-						errhint("Set up the new cluster with CREATE EXTENSION %s SCHEMA %s.",
-								PAXOSKV_EXTENSION, quote_identifier(name))));
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("the backup has tables that only paxoskv 0.7.0 can restore"),
+					errhint("Convert it with paxoskv-convert, as described under " LEAVING_THE_ENGINES ".")));
 }
 
-void manifest_refuse_role(const char *name)
-{
-	ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE), errmsg("cannot restore the backup as role \"%s\"", name),
-					errdetail("The backup has a role of that name, which is not a superuser."),
-					errhint("Connect as another superuser.")));
-}
-
-/* Rows are loaded into their partitions, and past their constraints, without being checked again. */
-static void check_collation(const char *collation)
-{
-	if (strcmp(collation, catalog_locale()) != 0)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the backup is of a database with a different locale"),
-						errdetail("The backup has \"%s\", and this database has \"%s\".", collation,
-								  catalog_locale()),
-						errhint("Create the new cluster's databases with the locale settings that \"paxosctl "
-								"backup --list\" shows.")));
-}
-
-static void check_field(const char *name, const char *value, bool has_schemas)
+static void check_field(const char *name, const char *value)
 {
 	if (strcmp(name, "postgres") == 0)
 		check_version(value);
 	else if (strcmp(name, "disk_bytes") == 0)
 		disk_check_capacity(strtou64(value, NULL, 10));
-	else if (strcmp(name, "functions_in") == 0 && has_schemas)
-		check_own_schema(value);
-	else if (strcmp(name, "collation") == 0 && has_schemas)
-		check_collation(value);
-	foreach_engine (engine, check_manifest)
-		engine->check_manifest(name, value);
+	else if (strcmp(name, "schema") == 0)
+		backup_refuse_tables();
 }
 
 void manifest_check(const char *payload, uint32 length)
 {
-	bool has_schemas = false;
 	List *fields;
 
 	if (!row_is_whole(payload, length) || list_member_ptr(fields = text_row_read(payload), NULL))
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("the backup's manifest is malformed")));
-	for (int i = 0; i < list_length(fields); i += 2)
-		has_schemas |= strcmp(list_nth(fields, i), "schema") == 0;
 	for (int i = 0; i + 1 < list_length(fields); i += 2)
-		check_field(list_nth(fields, i), list_nth(fields, i + 1), has_schemas);
+		check_field(list_nth(fields, i), list_nth(fields, i + 1));
 }

@@ -15,35 +15,24 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "store/apply/deleted_keys.h"
 #include "store/apply/events.h"
 #include "store/apply/worker.h"
 #include "store/backup/backup.h"
 #include "store/backup/job.h"
-#include "store/catalog/pinned_settings.h"
-#include "store/engine/applied_tables.h"
-#include "store/engine/engine.h"
-#include "store/shared/primary_board.h"
+#include "store/catalog/store_tables.h"
 #include "store/shared/workers.h"
 #include "store/snapshot/load.h"
 
 #define POLL_US 10000
-/* DDL of the multi-writer mode can fail because of dead rows, which is worth a few retries (W7). */
-#define LOCK_RETRIES 20
-#define LOCK_RETRY_US 500000
 
 typedef struct Restore
 {
 	ApplyState state;           /* that of the old cluster, until takeover_state() */
 	struct paxos_config config; /* this cluster's */
 	List *own_keys;
-	bool has_marker;
-	char *user_name; /* of job_user(), which the log may drop */
 	ApplyEntry entries[APPLY_BATCH_ENTRIES];
 	ApplyResult results[APPLY_BATCH_ENTRIES];
 } Restore;
-
-bool restore_skips_errors = false;
 
 pg_noreturn static void refuse_input(const char *detail)
 {
@@ -106,24 +95,6 @@ static void check_still_awaited(const Restore *restore)
 	}
 }
 
-static Restore *running;
-
-/* If that were committed, the client could neither finish the restore nor cancel it. */
-static void check_user(void)
-{
-	if (!superuser_arg(job_user()))
-		manifest_refuse_role(running->user_name);
-}
-
-/* For every transaction but the last. */
-static void before_commit(void)
-{
-	check_user();
-	if (!running->has_marker)
-		takeover_create_marker(running->own_keys);
-	running->has_marker = true;
-}
-
 /* ---------------------------------------------------------------- the base backup */
 
 static void advance_snapshot(void)
@@ -150,16 +121,13 @@ static void verify(const ApplyState *state)
 
 static void load_base(Restore *restore)
 {
-	static const SnapshotSource source = {.read = job_read, .host.before_commit = before_commit};
+	static const SnapshotSource source = {.read = job_read, .refuse_tables = backup_refuse_tables};
 	const SnapshotHeader *header = load_begin(&source);
 	ApplyState *state = &restore->state;
 
 	worker_begin_transaction("restoring a backup");
-	foreach_engine (engine, begin_restore)
-		engine->begin_restore();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_still_awaited(restore);
-	restore->user_name = MemoryContextStrdup(TopMemoryContext, GetUserNameFromId(job_user(), false));
 	restore->own_keys = takeover_save_own_keys(&restore->config);
 	*state = (ApplyState){.applied = header->slot,
 						  .hash = header->hash,
@@ -169,24 +137,11 @@ static void load_base(Restore *restore)
 	/* "paxosctl restore --cancel" sends the state of a cluster that has applied nothing, and so has no configuration. */
 	if (header->slot > 0)
 		load_decode_header(&state->sessions, &state->config);
-	(void) load_tables();
-	load_schemas();
+	load_tables();
 	verify(state);
-	state->definition = engines_schema_version();
 	SPI_connect();
 	store_prepare();
 	SPI_finish();
-	replicated_pin_settings_for_life();
-}
-
-/* Users' functions may run here, so the worker gives up its exemptions (M16). */
-static void replay_queue(void)
-{
-	SetConfigOption("search_path", "", PGC_SUSET, PGC_S_OVERRIDE);
-	worker_kind = WORKER_SCHEMA_REPLAY;
-	foreach_engine (engine, replay_restored)
-		engine->replay_restored(before_commit);
-	worker_kind = WORKER_SNAPSHOT_LOADER;
 }
 
 /* ---------------------------------------------------------------- the archived log */
@@ -204,53 +159,25 @@ static void end_batch(void)
 	(void) pgstat_report_stat(false); /* autovacuum goes by it */
 }
 
-/* Applies some of the entries, as the apply worker does.  Returns the error that has rolled them back, or NULL. */
-static ErrorData *try_entries(Restore *restore, ApplyEntry *entries, int n)
-{
-	MemoryContext context = CurrentMemoryContext;
-	ErrorData *volatile error = NULL;
-
-	PG_TRY();
-	{
-		ApplyState state = restore->state;
-
-		begin_batch();
-		events_begin();
-		(void) apply_fold(entries, n, 0, &state, restore->results, CurrentMemoryContext);
-		end_batch();
-		restore->state = state;
-	}
-	PG_CATCH();
-	{
-		error = worker_abort_transaction(context);
-		deleted_forget_all();
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	return error;
-}
-
+/* Applies the entries as the apply worker does, in as many transactions as that takes. */
 static void apply_entries(Restore *restore, int n)
 {
 	const char *why;
-	int retries = 0;
 	int done = apply_check(restore->entries, n, &why);
 
+	if (done < n && entry_needs_engine(&restore->entries[done].entry))
+		backup_refuse_tables();
 	if (done < n)
 		refuse_input(psprintf("Revision " UINT64_FORMAT " of the archived log cannot be applied: %s.",
 							  restore->entries[done].slot, why));
-	SetConfigOption("search_path", replicated_schema_name(), PGC_SUSET, PGC_S_OVERRIDE);
 	for (done = 0; done < n; done = (int) (restore->state.applied + 1 - restore->entries[0].slot))
 	{
-		ErrorData *error = try_entries(restore, restore->entries + done, n - done);
-
-		if (error == NULL || engines_want_retry(error))
-			continue;
-		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || ++retries > LOCK_RETRIES)
-			ReThrowError(error);
-		pg_usleep(LOCK_RETRY_US);
+		begin_batch();
+		events_begin();
+		(void) apply_fold(restore->entries + done, n - done, 0, &restore->state, restore->results,
+						  CurrentMemoryContext);
+		end_batch();
 	}
-	replay_queue();
 }
 
 static void describe_position(void *restore)
@@ -279,17 +206,15 @@ static void replay_chunk(Restore *restore, const uint8 *payload, uint64 length)
 	}
 }
 
-/* Commits the base, replays its queue and the log, and returns in a new transaction when the chunk after the log has been read. */
+/* Commits the base, replays the log, and returns in a new transaction when the chunk after the log has been read. */
 static const SnapshotChunk *replay_log(Restore *restore, const SnapshotChunk *chunk, const uint8 *payload)
 {
 	ErrorContextCallback callback = {error_context_stack, describe_position, restore};
 	MemoryContext context =
 		AllocSetContextCreate(TopMemoryContext, "paxoskv restore", ALLOCSET_DEFAULT_SIZES);
 
-	restore_skips_errors |= chunk->table == SNAPSHOT_SKIP_ERRORS;
-	before_commit();
+	takeover_create_marker(restore->own_keys);
 	end_batch();
-	replay_queue();
 	apply_override_settings();
 	SetConfigOption("lock_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
 	error_context_stack = &callback;
@@ -330,7 +255,6 @@ static void commit_state(const ApplyState *state)
 	HOLD_INTERRUPTS();
 	ForceSyncCommit();
 	worker_end_transaction();
-	primary_set_incomplete(false);
 	pg_atomic_fetch_add_u64(&paxos_shared->snapshot.loads, 1);
 }
 
@@ -343,11 +267,9 @@ static JobResult restore_backup(void)
 
 	worker_kind = WORKER_SNAPSHOT_LOADER;
 	claim_tables(restore);
-	running = restore;
 	load_base(restore);
-	check_user();
 	chunk = load_next_chunk(&payload);
-	if (chunk->kind == CHUNK_LOG || engines_have_unreplayed())
+	if (chunk->kind == CHUNK_LOG)
 		chunk = replay_log(restore, chunk, payload);
 	if (chunk->kind != CHUNK_END || restore->state.applied >= restore->config.base.slot)
 		refuse_input("It does not end where it was announced to.");

@@ -29,21 +29,7 @@ Oid store_find_relation(const char *name)
 {
 	Oid schema = get_namespace_oid(PAXOSKV_SCHEMA, true);
 
-	if (!OidIsValid(schema))
-		return InvalidOid;
-
-	/*
-	 * Until the extension is updated to 0.5.0, the DDL history has the name that is now its view's.  Trying
-	 * the old name first finds the table even if the update commits between the two lookups.
-	 */
-	if (strcmp(name, "ddl_history") == 0)
-	{
-		Oid old = get_relname_relid("definitions", schema);
-
-		if (get_rel_relkind(old) == RELKIND_RELATION)
-			return old;
-	}
-	return get_relname_relid(name, schema);
+	return OidIsValid(schema) ? get_relname_relid(name, schema) : InvalidOid;
 }
 
 Oid store_relation_id(const char *name)

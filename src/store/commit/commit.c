@@ -54,11 +54,10 @@ bool commit_is_replicated(const PlannedStmt *command)
 		!IsTransactionBlock() || IsAbortedTransactionBlockState())
 		return false;
 	if (statement->chain)
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot use COMMIT AND CHAIN in a transaction that %s",
-							   rows_held() == ROWS_CHANGED ? "changed multi-writer tables"
-														   : "has deferred writes of keys"),
-						errhint("Use COMMIT followed by BEGIN.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot use COMMIT AND CHAIN in a transaction that has deferred writes of keys"),
+				 errhint("Use COMMIT followed by BEGIN.")));
 	return true;
 }
 

@@ -270,7 +270,7 @@ void local_effects_check(void)
 	if (!counts_are_complete())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot modify multi-writer tables while track_counts is off"),
+				 errmsg("cannot commit deferred writes of keys while track_counts is off"),
 				 errdetail("The setting is needed to detect changes to local tables. Nothing was changed."),
 				 errhint("Set track_counts to on before the transaction's first write.")));
 }
@@ -299,13 +299,12 @@ static bool is_set(const struct config_generic *setting, int level)
 	if (setting->stack == NULL || setting->stack->nest_level < level)
 		return false;
 	if (setting->stack->state == GUC_SET_LOCAL)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot use both SET and SET LOCAL for \"%s\" in a transaction that changed multi-writer "
-					"tables",
-					setting->name),
-			 errhint("Run SET outside the transaction.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot use both SET and SET LOCAL for \"%s\" in a transaction that has deferred "
+						"writes of keys",
+						setting->name),
+				 errhint("Run SET outside the transaction.")));
 	return setting->stack->state == GUC_SET;
 }
 

@@ -508,7 +508,7 @@ static void tell(ConsensusWorker *consensus, int i)
 	message.lost = board->logs.lost;
 	message.stopped = paxos_shared->report.stopped;
 	message.recoveries = board->recoveries;
-	message.table_support = Max(board->table_support, TABLES_UNKNOWN);
+	message.table_support = TABLES_SCHEMA_TAKEN;
 	if (board->question_until > GetCurrentTimestamp())
 	{
 		message.asked = board->question;
@@ -567,7 +567,6 @@ void state_heard(ConsensusWorker *consensus, const struct state_message *message
 	board->nodes[i].heard = true;
 	board->nodes[i].stopped = message->stopped;
 	board->nodes[i].recoveries = message->recoveries;
-	board->nodes[i].table_support = message->table_support;
 	board->nodes[i].vitals = message->vitals;
 	board->nodes[i].relay_roles = message->relay_roles;
 	board->nodes[i].connections = message->connections;

@@ -4,6 +4,8 @@
 #include "postgres.h"
 
 #include "store/consensus/consensus.h"
+#include "store/legacy/table_engines.h"
+#include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
 /* In physical mode, the control state takes the place of the tables in each of these values. */
@@ -185,6 +187,35 @@ static bool is_to_be_replaced(ConsensusWorker *consensus)
 	return config->epoch > 1 && table->epoch < config->epoch &&
 		   pg_atomic_read_u64(&paxos_shared->applied_slot) < config->start &&
 		   paxos_id_equal(&table->cluster_id, &config->cluster_id);
+}
+
+static DatabaseState reported_state(void)
+{
+	DatabaseState state;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	state = paxos_shared->report.database;
+	LWLockRelease(paxos_shared->status_lock);
+	return state;
+}
+
+static bool is_extension_updated(void)
+{
+	return reported_state() != EXTENSION_TOO_OLD;
+}
+
+void database_check_version(ConsensusWorker *consensus)
+{
+	DatabaseState state = reported_state();
+
+	if (state == ENGINE_IN_USE)
+		consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+							   psprintf(ENGINES_MESSAGE, paxoskv_database), ENGINES_DETAIL, ENGINES_HINT);
+	if (state != EXTENSION_TOO_OLD)
+		return;
+	consensus->reason_is_over = is_extension_updated;
+	consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						   "the extension must be updated", EXTENSION_TOO_OLD_DETAIL, EXTENSION_TOO_OLD_HINT);
 }
 
 void database_check(ConsensusWorker *consensus)

@@ -32,7 +32,8 @@ static bool database_follows(ConsensusWorker *consensus, struct paxos_id *store_
 		*store_id = report->store_id;
 		*place = report->log_place;
 		LWLockRelease(paxos_shared->status_lock);
-		if (database != DATABASE_UNKNOWN && database != STATE_UNREADABLE)
+		database_check_version(consensus);
+		if (database != DATABASE_UNKNOWN && database != STATE_UNREADABLE && database != EXTENSION_TOO_OLD)
 			return has_state;
 		consensus_wait_refusing(consensus, true, compat_wait_event("PaxoskvStart"));
 	}

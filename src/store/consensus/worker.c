@@ -117,12 +117,15 @@ static ConsensusWorker *start(void)
 	attach(consensus);
 	requests_start(consensus);
 	stop_if_it_fails_again_and_again(consensus);
+	if (controller == NULL)
+	{
+		wait_for_apply_report(consensus);
+		database_check_version(consensus);
+	}
 	open_log(consensus);
 	snapshot_start(consensus);
 	if (controller != NULL)
 		control_start(consensus);
-	else
-		wait_for_apply_report(consensus);
 	consensus->now_ms = clock_ms();
 	members_start(consensus);
 	restore_start(consensus);
@@ -145,6 +148,9 @@ static ConsensusWorker *start(void)
 static void take_inputs(ConsensusWorker *consensus)
 {
 	consensus->now_ms = clock_ms();
+	/* A lock may have kept apply from checking this before its first report. */
+	if (controller == NULL)
+		database_check_version(consensus);
 	jump_step(consensus);
 	if (consensus->core != NULL)
 	{

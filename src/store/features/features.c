@@ -7,37 +7,10 @@
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
 #include "store/client/members.h"
-#include "store/engine/table_support.h"
 #include "store/features/features.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
-
-/* A node notices its updated extension within a second, and then tells the others. */
-#define UPDATE_WAIT_MS 3000
-#define POLL_MS 100
-/* This key records that all members have the SQL objects of 0.4.0, so that a member that is down does not stand in the way. */
-#define POLICIES_KEY "feature/policies"
-
-/*
- * Returns a member that is not known to have the SQL objects of 0.4.0, or 0.  Its views would ignore privileges.  The table format
- * is what nodes report about their extension.
- */
-static uint32 member_without_update(void)
-{
-	uint64 deadline = clock_ms() + UPDATE_WAIT_MS;
-	enum table_support support;
-	uint32 node_id;
-
-	(void) table_support_publish();
-	ConditionVariablePrepareToSleep(&paxos_shared->state.heard_cv);
-	while ((support = table_support_of_cluster(&node_id)) != TABLES_FORMAT_2 &&
-		   support != TABLES_SCHEMA_TAKEN && clock_ms() < deadline)
-		(void) ConditionVariableTimedSleep(&paxos_shared->state.heard_cv, POLL_MS,
-										   compat_wait_event("PaxoskvMembers"));
-	ConditionVariableCancelSleep();
-	return support == TABLES_FORMAT_2 || support == TABLES_SCHEMA_TAKEN ? 0 : node_id;
-}
 
 static void record(const char *key)
 {
@@ -52,22 +25,6 @@ static void refuse_old_extension(uint32 node_id, const char *feature)
 					errmsg("node %u is not known to support %s", node_id, feature),
 					errdetail("It has not reported that its extension is up to date. Nothing was changed."),
 					errhint("Run ALTER EXTENSION paxoskv UPDATE on each node, and then retry.")));
-}
-
-void require_updated_extensions(const char *feature)
-{
-	uint32 node_id;
-
-	/* Standbys have the primary's catalogs, and no apply worker that could report them. */
-	if (paxoskv_physical || policy_has_row(POLICIES_KEY))
-		return;
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (policy_has_row(POLICIES_KEY))
-		return;
-	client_look_at_members(palloc(sizeof(MembersView)));
-	if ((node_id = member_without_update()) != 0)
-		refuse_old_extension(node_id, feature);
-	record(POLICIES_KEY);
 }
 
 /* ---------------------------------------------------------------- the cluster version */

@@ -19,7 +19,5 @@ extern void require_known_operations(const struct operation *operations, uint32 
  * down would otherwise block the first use of a feature.
  */
 extern void raise_cluster_version_after_upgrade(void);
-/* Raises 55000 unless all members have the SQL objects that privileges on keys, quotas and shards need. */
-extern void require_updated_extensions(const char *feature);
 
 #endif /* PAXOSKV_FEATURES_FEATURES_H */

@@ -443,7 +443,8 @@ static bool check_special(Node *command, bool is_top_level)
 			check_rename((RenameStmt *) command);
 			return true;
 		case T_AlterExtensionContentsStmt:
-			if (strcmp(((AlterExtensionContentsStmt *) command)->extname, PAXOSKV_EXTENSION) == 0)
+			if (strcmp(((AlterExtensionContentsStmt *) command)->extname, PAXOSKV_EXTENSION) == 0 &&
+				!(creating_extension && CurrentExtensionObject == get_extension_oid(PAXOSKV_EXTENSION, true)))
 				refuse_extension_change("extension", PAXOSKV_EXTENSION);
 			return true;
 		case T_TruncateStmt:

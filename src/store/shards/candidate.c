@@ -96,7 +96,6 @@ void shard_serve_check_join(struct shard_reader *arguments, ShardReply *reply)
 	ShardCall call;
 	Relation table;
 
-	require_updated_extensions("shards");
 	first.name = shard_read_string(arguments);
 	first.addresses = shard_read_string(arguments);
 	first.cluster_id = shard_read_string(arguments);

@@ -179,10 +179,17 @@ typedef enum DatabaseState
 	DATABASE_UNKNOWN = 0, /* not looked yet */
 	DATABASE_MISSING,
 	EXTENSION_MISSING,
+	EXTENSION_TOO_OLD,
+	ENGINE_IN_USE,    /* see legacy/table_engines.h */
 	STATE_UNREADABLE, /* whether it follows a log is not known */
 	BASE_UNREADABLE,  /* F5 */
 	DATABASE_READY
 } DatabaseState;
+
+/* The oldest version of the SQL objects with which this library works. */
+#define EXTENSION_OLDEST "0.7.0"
+#define EXTENSION_TOO_OLD_DETAIL "Extension paxoskv is older than version " EXTENSION_OLDEST "."
+#define EXTENSION_TOO_OLD_HINT "Run ALTER EXTENSION paxoskv UPDATE."
 
 /* Where the log was that the database follows, as far as its tables know */
 typedef struct LogPlace

@@ -51,7 +51,6 @@ typedef struct NodeState
 	bool logs_compared;      /* with this node's, which has nothing else */
 	struct paxos_slots lost; /* there it has acknowledged writes that others lost; first 0: none */
 	bool heard;              /* it has sent a state message since this node started */
-	uint32 table_support;    /* enum table_support */
 	bool stopped;            /* T6: its apply worker */
 	uint32 recoveries;       /* T6: how many its state has been through */
 	uint32 vitals;           /* the rest are as in struct state_message */
@@ -103,8 +102,7 @@ typedef struct StateBoard
 
 	/* the apply worker */
 	struct state_points points;
-	uint32 table_support; /* enum table_support; the lease keeper updates it, too; 0: not known yet */
-	uint32 recoveries;    /* T6: how many this node's state has been through */
+	uint32 recoveries; /* T6: how many this node's state has been through */
 	RecoveryBoard recovery;
 
 	/* backends: a question that rises; the slot that has to be applied before the recount; until when it is asked */

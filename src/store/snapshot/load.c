@@ -20,7 +20,8 @@
 #include "store/catalog/policy_rows.h"
 #include "store/catalog/snapshot_rows.h"
 #include "store/catalog/store_tables.h"
-#include "store/engine/engine.h"
+#include "store/legacy/ddl_history.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/shmem.h"
 #include "store/snapshot/load.h"
 
@@ -79,12 +80,6 @@ static void read_chunk(void)
 							   (const char *) in.bytes)));
 }
 
-static const SnapshotChunk *snapshot_chunk(const uint8 **payload)
-{
-	*payload = in.bytes;
-	return &in.chunk;
-}
-
 static void snapshot_next_chunk(void)
 {
 	in.taking = true;
@@ -100,7 +95,8 @@ static const uint8 *chunk_end(void)
 const SnapshotChunk *load_next_chunk(const uint8 **payload)
 {
 	snapshot_next_chunk();
-	return snapshot_chunk(payload);
+	*payload = in.bytes;
+	return &in.chunk;
 }
 
 bool load_is_reading_source(void)
@@ -267,11 +263,32 @@ static void merge_table(int number)
 	MemoryContextDelete(row_context);
 }
 
-bool load_tables(void)
+/* Reads up to the end marker.  A cluster that has left the table engines of 0.7.0 still sends some of their chunks. */
+static void load_ddl_history(void)
 {
-	const CopyLoad load = {
-		{snapshot_chunk, snapshot_next_chunk}, &source->host, in.header.version, source->replace};
-	bool is_staged = false;
+	List *rows = NIL;
+
+	in.taking = true;
+	for (; in.chunk.kind != CHUNK_END; read_chunk())
+	{
+		DdlRow *row = ddl_row_decode(&in.chunk, in.bytes);
+
+		if (row != NULL)
+			rows = lappend(rows, row);
+		if (snapshot_chunk_needs_engine(&in.chunk, in.bytes) || ddl_history_has_objects(rows))
+			source->refuse_tables();
+		if (row == NULL && in.chunk.kind != CHUNK_WRITES && in.chunk.kind != CHUNK_QUEUED)
+			refuse_stream("snapshot has no valid end marker");
+	}
+	in.taking = false;
+	ddl_history_replace(rows);
+}
+
+void load_tables(void)
+{
+	/* Apply cannot check this while the tables are unreadable, and a snapshot is the remedy for that. */
+	in.taking = true;
+	engines_refuse_if_has_tables();
 
 	snapshot_next_chunk();
 	for (int i = 0; i < SNAPSHOT_TABLES; i++)
@@ -285,24 +302,12 @@ bool load_tables(void)
 	if (in.rows[SNAPSHOT_REQUESTS] != in.header.request_count)
 		refuse_stream("number of request IDs in the snapshot does not match its header");
 	in.taking = false;
-	foreach_engine (engine, begin_load)
-		is_staged |= engine->begin_load(&load);
+	load_ddl_history();
+	check_end();
 	/* The new rows may have other privileges and quotas. */
 	(void) pg_atomic_exchange_u32(&paxos_shared->policy.use, POLICY_UNKNOWN);
 	policy_invalidate();
 	shard_board_invalidate(&paxos_shared->shards);
-	return is_staged;
-}
-
-void load_schemas(void)
-{
-	foreach_engine (engine, continue_load)
-		engine->continue_load();
-	check_end();
-	if (source->host.after_stream != NULL)
-		source->host.after_stream();
-	foreach_engine (engine, finish_load)
-		engine->finish_load();
 }
 
 void load_write_state(const SnapshotHeader *header, const struct paxos_id *store_id)

@@ -8,7 +8,6 @@
 
 #include "libs/command/session.h"
 #include "libs/command/snapshot_format.h"
-#include "store/engine/engine.h"
 
 typedef struct SnapshotSource
 {
@@ -18,18 +17,17 @@ typedef struct SnapshotSource
 	void (*after_chunk)(uint64 length, uint64 keys);
 	uint64 oldest_slot; /* an older snapshot is rejected */
 	bool replace; /* the existing rows must not be read; the caller then needs snapshot_rewrite_finish() */
-	CopyHost host;
+	/* Raises the error for a snapshot with tables that only 0.7.0 can load. */
+	void (*refuse_tables)(void);
 } SnapshotSource;
 
 /* Reads the header.  It and the source stay valid for the life of the process. */
 extern const SnapshotHeader *load_begin(const SnapshotSource *source);
 
-/* The next four need a transaction and an active MVCC snapshot.  The caller verifies the result, with recount_tables(). */
+/* The next three need a transaction and an active MVCC snapshot.  The caller verifies the result, with recount_tables(). */
 extern void load_decode_header(struct session_table *sessions, struct paxos_config *config);
-/* Loads the keys and multi-writer tables, but leaves paxoskv.state alone.  Returns whether the next function will commit (M28). */
-extern bool load_tables(void);
-/* Loads the schemas of primary mode, and reads through the end marker. */
-extern void load_schemas(void);
+/* Reads through the end marker, but leaves paxoskv.state alone. */
+extern void load_tables(void);
 extern void load_write_state(const SnapshotHeader *header, const struct paxos_id *store_id);
 
 /* Reads a chunk that follows the snapshot.  The payload is valid until the next call. */

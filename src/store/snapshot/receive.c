@@ -2,8 +2,7 @@
  * receive.c - the worker that loads a snapshot from another node (T5).
  *
  * The keys are loaded in one transaction, so readers see either the old rows or the new ones.  They are recounted, and must have the hash
- * that the sender's state had.  Only then may the transaction commit, and only when the log says so durably.  The schemas of primary
- * mode are either part of it, or follow in stages while apply goes on (M28).
+ * that the sender's state had.  Only then may the transaction commit, and only when the log says so durably.
  */
 #include "postgres.h"
 
@@ -16,11 +15,10 @@
 
 #include "pg_compat.h"
 #include "store/apply/recount.h"
+#include "store/catalog/disk_space.h"
 #include "store/catalog/snapshot_rows.h"
 #include "store/catalog/store_tables.h"
-#include "store/engine/engine.h"
-#include "store/shared/clock.h"
-#include "store/shared/primary_board.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/snapshot.h"
@@ -32,11 +30,10 @@
 #define WORK_US 20000
 /* It cannot be stopped while it rests, and one chunk's work may be that of a whole table. */
 #define REST_MAX_MS 100
-/* How often to check whether the tables can be locked, or dropped. */
+/* How often to check whether the tables can be locked. */
 #define POLL_MS 20
 
 static SnapshotWorker worker;
-static bool is_at_schemas = false;
 
 /* ---------------------------------------------------------------- the source */
 
@@ -69,8 +66,6 @@ static void after_chunk(uint64 length, uint64 keys)
 {
 	pg_atomic_fetch_add_u64(&worker.side->bytes_done, length);
 	pg_atomic_write_u64(&worker.side->rows_done, keys);
-	if (is_at_schemas)
-		return;
 	snapshot_worker_estimate(&worker, pg_atomic_read_u64(&worker.side->bytes_done),
 							 pg_atomic_read_u64(&worker.side->bytes_total));
 	/* During a restore, the cluster has no clients to yield to. */
@@ -78,26 +73,11 @@ static void after_chunk(uint64 length, uint64 keys)
 		rest_from_work();
 }
 
-/* A busy node that misses one heartbeat briefly counts as down, which must not fail the load. */
-static bool may_discard(void)
+static void refuse_tables(void)
 {
-	uint64 deadline = clock_ms() + 2 * (uint64) paxoskv_election_timeout;
-
-	while (pg_atomic_read_u32(&worker.side->may_discard) == 0 && clock_ms() < deadline)
-		snapshot_worker_wait(&worker, POLL_MS);
-	return pg_atomic_read_u32(&worker.side->may_discard) != 0;
-}
-
-static void after_stream(void)
-{
-	snapshot_worker_step(&worker, STEP_RECEIVED);
-}
-
-static void report(SnapshotPhase phase, uint64 work_done, uint64 work_total)
-{
-	is_at_schemas = true;
-	pg_atomic_write_u32(&worker.side->phase, phase);
-	snapshot_worker_estimate(&worker, work_done, work_total);
+	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					errmsg("the snapshot has tables that only paxoskv 0.7.0 can replicate"),
+					errdetail("Nothing was changed."), errhint(ENGINES_HINT)));
 }
 
 /* ---------------------------------------------------------------- loading */
@@ -154,29 +134,20 @@ static void wait_for_hold(void)
 }
 
 /* Committed or not, nothing may end this process before it has said so. */
-static void commit(SnapshotStep step, bool is_incomplete)
+static void commit(void)
 {
 	HOLD_INTERRUPTS();
 	ForceSyncCommit();
 	CommitTransactionCommand();
-	primary_set_incomplete(is_incomplete);
-	if (!is_incomplete)
-	{
-		foreach_engine (engine, note_new_copy)
-			engine->note_new_copy();
-	}
-	if (step == STEP_COMMITTED)
-		pg_atomic_fetch_add_u64(&paxos_shared->snapshot.loads, 1);
-	snapshot_worker_step(&worker, step);
+	pg_atomic_fetch_add_u64(&paxos_shared->snapshot.loads, 1);
+	snapshot_worker_step(&worker, STEP_COMMITTED);
 	RESUME_INTERRUPTS();
 }
 
 static void load(void)
 {
 	static SnapshotSource source = {
-		.read = read_bytes,
-		.after_chunk = after_chunk,
-		.host = {.may_discard = may_discard, .after_stream = after_stream, .report = report}};
+		.read = read_bytes, .after_chunk = after_chunk, .refuse_tables = refuse_tables};
 	struct session_table *sessions = palloc(sizeof(*sessions));
 	const SnapshotHeader *header;
 	const struct session *session;
@@ -193,8 +164,8 @@ static void load(void)
 	load_decode_header(sessions, &worker.side->config);
 	disk_check_capacity(header->disk_bytes);
 	saves_old_rows = displaced_begin();
-	if (!(worker.side->is_staged = load_tables()))
-		load_schemas();
+	load_tables();
+	snapshot_worker_step(&worker, STEP_RECEIVED);
 	load_write_state(header, &worker.side->store_id);
 	if (worker.side->replace)
 		put_files_in_place();
@@ -216,19 +187,7 @@ static void load(void)
 	snapshot_worker_step(&worker, STEP_READY);
 	while (pg_atomic_read_u32(&worker.side->step) != STEP_GRANTED)
 		snapshot_worker_wait(&worker, -1);
-	commit(STEP_COMMITTED, worker.side->is_staged);
-}
-
-static void load_stages(void)
-{
-	while (pg_atomic_read_u32(&worker.side->step) != STEP_WORKING ||
-		   pg_atomic_read_u32(&paxos_shared->snapshot.held) != 0)
-		snapshot_worker_wait(&worker, POLL_MS);
-	worker_begin_transaction("loading a snapshot");
-	PushActiveSnapshot(GetTransactionSnapshot());
-	load_schemas();
-	PopActiveSnapshot();
-	commit(STEP_COMPLETED, false);
+	commit();
 }
 
 /*
@@ -237,7 +196,7 @@ static void load_stages(void)
  */
 static bool are_tables_unfit(void)
 {
-	return !load_is_reading_source() && !(is_at_schemas && worker.side->is_staged) &&
+	return !load_is_reading_source() &&
 		   (table_error_judge(geterrcode()) != TABLE_ERROR_PASSES || geterrcode() == ERRCODE_IO_ERROR);
 }
 
@@ -248,8 +207,6 @@ void paxoskv_snapshot_load_main(Datum arg)
 	PG_TRY();
 	{
 		load();
-		if (worker.side->is_staged)
-			load_stages();
 	}
 	PG_CATCH();
 	{

@@ -6,7 +6,6 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
-#include "catalog/pg_class.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
@@ -17,8 +16,8 @@
 #include "store/catalog/snapshot_rows.h"
 #include "store/catalog/store_tables.h"
 #include "libs/command/snapshot_format.h"
-#include "store/engine/applied_tables.h"
-#include "store/engine/engine.h"
+#include "store/legacy/ddl_history.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/snapshot.h"
 #include "store/shared/throttle.h"
 #include "store/shared/workers.h"
@@ -31,23 +30,15 @@
 static SnapshotWorker worker;
 static ChunkWriter write_chunk;
 static TableSize size;
-static uint32 version = SNAPSHOT_VERSION;
+static List *ddl_history;
 
 /* ---------------------------------------------------------------- the header */
 
 TableSize snapshot_prepare(void)
 {
-	ListCell *cell;
-
-	foreach_engine (engine, prepare_copy)
-		engine->prepare_copy(&size, &version);
-	foreach (cell, lappend_oid(replicated_relations(RELKIND_RELATION), store_relation_id("kv")))
-	{
-		TableSize table = disk_size_of(lfirst_oid(cell));
-
-		size.rows += table.rows;
-		size.indexes += table.indexes;
-	}
+	engines_refuse_if_in_use();
+	ddl_history = ddl_history_read(GetActiveSnapshot());
+	size = disk_size_of(store_relation_id("kv"));
 	return size;
 }
 
@@ -63,7 +54,7 @@ static void fill_header(SnapshotHeader *header, const Datum *values, const bool 
 {
 	if (!nulls[STATE_DIVERGED - 1])
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("this node has diverged from the cluster")));
-	header->version = version;
+	header->version = ddl_history_snapshot_version(ddl_history);
 	header->slot = (uint64) DatumGetInt64(values[STATE_APPLIED_SLOT - 1]);
 	header->hash = store_hash_of(values[STATE_HASH - 1]);
 	header->rows = (uint64) DatumGetInt64(values[STATE_ROW_COUNT - 1]);
@@ -140,6 +131,19 @@ static uint64 send_table(int number)
 	return rows;
 }
 
+static void send_ddl_history(void)
+{
+	ListCell *cell;
+
+	foreach (cell, ddl_history)
+	{
+		StringInfo payload = makeStringInfo();
+		SnapshotChunkKind kind = ddl_row_encode(lfirst(cell), payload);
+
+		write_chunk(kind, 0, payload->data, (uint64) payload->len);
+	}
+}
+
 void snapshot_write_all(ChunkWriter writer)
 {
 	uint8 counts[8 * SNAPSHOT_TABLES];
@@ -148,8 +152,7 @@ void snapshot_write_all(ChunkWriter writer)
 	send_header();
 	for (int i = 0; i < SNAPSHOT_TABLES; i++)
 		put_u64(counts + 8 * i, send_table(i));
-	foreach_engine (engine, send_copy)
-		engine->send_copy(writer);
+	send_ddl_history();
 	writer(CHUNK_END, 0, counts, sizeof(counts));
 }
 
@@ -163,8 +166,7 @@ static void snapshot_send_chunk(SnapshotChunkKind kind, uint8 table, const void 
 	snapshot_write(&worker, header, sizeof(header));
 	snapshot_write(&worker, payload, length);
 	snapshot_worker_estimate(&worker, pg_atomic_add_fetch_u64(&worker.side->bytes_done, length), size.rows);
-	/* The replicated schemas are sent at full speed, because DDL and VACUUM wait for that. */
-	if (worker.side->is_for_learner && kind != CHUNK_STEPS)
+	if (worker.side->is_for_learner)
 		throttle(PAUSE_FACTOR);
 }
 
@@ -173,8 +175,6 @@ static void send_all(void)
 	worker_begin_transaction("sending a snapshot");
 	XactIsoLevel = XACT_REPEATABLE_READ;
 	XactReadOnly = true;
-	foreach_engine (engine, lock_copy)
-		engine->lock_copy();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COPYING);
 	(void) snapshot_prepare();
