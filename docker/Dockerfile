@@ -36,7 +36,8 @@ COPY src src
 RUN set -e; \
 	make -s -j "$(nproc)" -f Makefile PG_CONFIG="/usr/lib/postgresql/${PG_MAJOR}/bin/pg_config" WERROR=1 all; \
 	make -s -f Makefile PG_CONFIG="/usr/lib/postgresql/${PG_MAJOR}/bin/pg_config" DESTDIR=/out install; \
-	strip --strip-unneeded /out/usr/lib/postgresql/*/lib/paxoskv.so /out/usr/lib/postgresql/*/bin/*; \
+	strip --strip-unneeded /out/usr/lib/postgresql/*/lib/paxoskv.so /out/usr/lib/postgresql/*/bin/paxosctl \
+		/out/usr/lib/postgresql/*/bin/paxoskv-log; \
 	rm -r /out/usr/share/postgresql/*/man; \
 	grep -hoE '"paxoskv\.[a-z_]+"' src/store/shared/settings.c | tr -d '"' | sort -u \
 		>"/out/usr/share/postgresql/${PG_MAJOR}/extension/paxoskv.settings"
