@@ -1,4 +1,4 @@
-# The locks that apply can wait for (W8, W24): no cycle stays closed, no role without privileges gets in its way, and the status
+# The locks that apply can wait for (W24): no cycle stays closed, no role without privileges gets in its way, and the status
 # names who does.
 
 use strict;
