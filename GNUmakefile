@@ -23,6 +23,14 @@ pgtree:
 	@tools/install-deps build
 	@tools/pgtree
 
+#: make old-programs   a private copy of the server under build/old-programs with paxoskv 0.7.0, for paxoskv-convert
+old-programs:
+	@tools/install-deps build
+	@rm -rf build/old-source && mkdir -p build/old-source
+	@git archive $$(sed -n 's/^0\.7\.0 //p' test/upgrade/released) | tar -x -C build/old-source
+	@build/old-source/tools/pgtree "$$PWD/build/old-programs"
+	@rm -r build/old-source && chmod -R a+rX build/old-programs
+
 #: make demo           show keys and then a whole server surviving a kill under load; the key store stays up afterwards
 demo:
 	@tools/demo
@@ -119,7 +127,7 @@ down:
 tidy:
 	@tools/tidy
 
-.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-majors gate check-large coverage \
+.PHONY: default help deps pgtree old-programs demo check $(CHECKS:%=check-%) check-majors gate check-large coverage \
 	fuzz sim sim-mutants sim-mutate sim-determinism lint format deb check-deb dist bench compose compose-down compose-check down tidy
 
 # make itself asks whether these can be remade.

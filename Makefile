@@ -99,13 +99,15 @@ install-programs: $(PROGRAMS:%=program-%)
 		$(INSTALL_PROGRAM) build/$$program/$$program '$(DESTDIR)$(bindir)/' || exit; \
 		$(if $(LINKS),ln -sf "$(bindir)/$$program" '$(LINKS)/' || exit;) \
 	done
+	$(INSTALL_SCRIPT) src/bin/paxoskv-convert '$(DESTDIR)$(bindir)/'
+	$(if $(LINKS),ln -sf '$(bindir)/paxoskv-convert' '$(LINKS)/')
 ifneq ($(filter paxosctl,$(PROGRAMS)),)
 	$(INSTALL_DATA) build/paxosctl/paxosctl.1 '$(DESTDIR)$(mandir)/man1/'
 	$(if $(MAN_LINKS),$(MKDIR_P) '$(MAN_LINKS)' && ln -sf '$(mandir)/man1/paxosctl.1' '$(MAN_LINKS)/')
 endif
 uninstall-programs:
-	rm -f $(PROGRAMS:%='$(DESTDIR)$(bindir)/%') '$(DESTDIR)$(mandir)/man1/paxosctl.1'
-	$(if $(LINKS),for program in $(PROGRAMS); do [ -e "$(LINKS)/$$program" ] || rm -f "$(LINKS)/$$program"; done)
+	rm -f $(PROGRAMS:%='$(DESTDIR)$(bindir)/%') '$(DESTDIR)$(bindir)/paxoskv-convert' '$(DESTDIR)$(mandir)/man1/paxosctl.1'
+	$(if $(LINKS),for program in $(PROGRAMS) paxoskv-convert; do [ -e "$(LINKS)/$$program" ] || rm -f "$(LINKS)/$$program"; done)
 	$(if $(MAN_LINKS),[ -e '$(MAN_LINKS)/paxosctl.1' ] || rm -f '$(MAN_LINKS)/paxosctl.1')
 
 # What root has built on the way, in a clone of somebody else's, is that user's: his next make has to write it.

@@ -137,10 +137,6 @@ static void note_operation(struct search *search, const struct operation *operat
 {
 	const struct operation_type *type = operation_type(operation);
 
-	if (operation_changes_tables(operation) && !search->has_tables)
-		remark("changes of tables, from revision %" PRIu64 " on, are not listed; paxosctl 0.7.0 shows them",
-			   search->revision);
-	search->has_tables |= operation_changes_tables(operation);
 	if (type->family == FAMILY_KEYS && type->writes)
 		note(search, (struct change){operation->kind == OPERATION_CLEAR_ALL ? "clear" : type->name,
 									 copy_bytes(operation->partition, operation->partition_length),
@@ -161,6 +157,9 @@ static enum visit note_entry(void *context, uint64_t revision, const struct paxo
 		complain("canceled");
 		return VISIT_FAILED;
 	}
+	if (!search->has_tables && (search->has_tables = entry_needs_engine(entry)))
+		remark("changes of tables, from revision %" PRIu64 " on, are not listed; paxosctl 0.7.0 shows them",
+			   revision);
 	if (entry_check(entry, &what) != DECODE_OK)
 		complain("skipping revision %" PRIu64 ": %s", revision, what);
 	else if (command_open(&reader, entry) == DECODE_OK)

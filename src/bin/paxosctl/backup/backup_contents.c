@@ -179,32 +179,23 @@ static void add_store_rows(struct contents *contents, int table, struct cursor *
 
 /* ---------------------------------------------------------------- what the table engines of version 0.7.0 have left */
 
-/* A cluster that has left the engines keeps rows without a statement in its DDL history, which count in the state hash. */
-static void add_definition(struct contents *contents, bool has_inputs, struct cursor *cursor)
+/* A cluster that has left the engines keeps a row in its DDL history, which counts in the state hash. */
+static void add_definition(struct contents *contents, const SnapshotDefinition *definition)
 {
-	uint64_t slot = take_number(cursor);
-	uint32_t inputs_length = 0;
-	const char *inputs = has_inputs ? take_required_text(cursor, &inputs_length) : NULL;
-	struct state_hash hash = definition_hash(slot, (const char *) cursor->next, (uint32_t) cursor->left);
+	struct state_hash hash =
+		definition_hash(definition->slot, definition->sql, (uint32_t) definition->sql_length);
 
-	if (inputs != NULL)
-		hash = state_hash_bytes(hash.low, inputs, inputs_length);
+	if (definition->inputs != NULL)
+		hash = state_hash_bytes(hash.low, definition->inputs, definition->inputs_length);
 	contents->sum = state_hash_add(contents->sum, hash);
-	contents->has_tables |= cursor->left > 0 && !cursor->failed;
-}
-
-bool operation_changes_tables(const struct operation *operation)
-{
-	const struct operation_type *type = operation_type(operation);
-
-	return (type->family == FAMILY_TABLES || type->family == FAMILY_STEPS) && type->writes;
 }
 
 void complain_of_tables(const char *name)
 {
 	complain("%s has tables that paxoskv 0.7.0 replicates\n"
 			 "DETAIL:  This version cannot restore them.\n"
-			 "HINT:  Convert it with paxoskv-convert.",
+			 "HINT:  Convert it with paxoskv-convert, as described under \"Leaving the table engines\" in "
+			 "the changelog.",
 			 name);
 }
 
@@ -275,36 +266,23 @@ static const char *add_end(struct contents *contents, struct cursor *cursor)
 const char *contents_add(struct contents *contents, const SnapshotChunk *chunk, const uint8_t *payload)
 {
 	struct cursor cursor = {payload, chunk->length, false};
+	SnapshotDefinition definition;
 
 	if (++contents->chunks <= 2)
 		return (contents->chunks == 1 ? add_manifest : add_header)(contents, chunk, payload);
 	if (contents->is_complete)
 		return "A chunk follows its end marker.";
-	switch (chunk->kind)
-	{
-		case CHUNK_ROWS:
-			add_store_rows(contents, chunk->table, &cursor);
-			break;
-		case CHUNK_DEFINITION:
-		case CHUNK_DEFINITION_2:
-			add_definition(contents, chunk->kind == CHUNK_DEFINITION_2, &cursor);
-			break;
-		case CHUNK_TABLE:
-		case CHUNK_SEQUENCE:
-		case CHUNK_STEPS:
-		case CHUNK_QUEUED:
-			contents->has_tables = true;
-			break;
-		case CHUNK_WRITES:
-			break;
-		case CHUNK_END:
-			return add_end(contents, &cursor);
-		default:
-			return "It has a chunk that does not belong in a backup.";
-	}
-	return contents->has_tables ? "It has tables that paxoskv 0.7.0 replicates."
-		   : cursor.failed      ? MALFORMED
-								: NULL;
+	if ((contents->has_tables = snapshot_chunk_needs_engine(chunk, payload)))
+		return "It has tables that paxoskv 0.7.0 replicates.";
+	if (chunk->kind == CHUNK_END)
+		return add_end(contents, &cursor);
+	if (chunk->kind == CHUNK_ROWS)
+		add_store_rows(contents, chunk->table, &cursor);
+	else if (snapshot_get_definition(chunk, payload, &definition))
+		add_definition(contents, &definition);
+	else if (chunk->kind != CHUNK_WRITES && chunk->kind != CHUNK_QUEUED)
+		return "It has a chunk that does not belong in a backup.";
+	return cursor.failed ? MALFORMED : NULL;
 }
 
 /* ---------------------------------------------------------------- the shards of a store */

@@ -51,9 +51,6 @@ const char *contents_field(const struct contents *contents, const char *name);
 /* Returns the payload of a manifest.  The caller frees it. */
 uint8_t *manifest_encode(const struct texts *manifest, size_t *length);
 
-/* Whether only a table engine of version 0.7.0 can apply that. */
-bool operation_changes_tables(const struct operation *operation);
-
 /* Reports that the file or archive has tables of an engine of version 0.7.0. */
 void complain_of_tables(const char *name);
 

@@ -32,20 +32,6 @@ enum visit plan_walk_log(const struct restore_plan *plan, entry_visitor visitor,
 	return archive_walk(&plan->archive, plan->contents.cluster_id, plan->base_revision + 1, visitor, context);
 }
 
-static bool changes_tables(const struct paxos_entry *entry)
-{
-	struct command_reader reader;
-	struct operation operation;
-	const char *what;
-
-	if (entry_check(entry, &what) != DECODE_OK || command_open(&reader, entry) != DECODE_OK)
-		return false;
-	while (command_next(&reader, &operation) == DECODE_OK)
-		if (operation_changes_tables(&operation))
-			return true;
-	return false;
-}
-
 /* As in PostgreSQL's recovery, the first command that is later than the target time ends the replay. */
 static enum visit advance(void *context, uint64_t revision, const struct paxos_entry *entry)
 {
@@ -65,7 +51,7 @@ static enum visit advance(void *context, uint64_t revision, const struct paxos_e
 		if (header.origin_time_us > target->plan->time_us)
 			target->plan->time_us = header.origin_time_us;
 	}
-	if (changes_tables(entry))
+	if (entry_needs_engine(entry))
 	{
 		complain_of_tables("the archive");
 		return VISIT_FAILED;
