@@ -147,7 +147,7 @@ prepare_tap()
 	local tap=$1 pgxs_tests=${pg_bin%/bin}/lib/postgresql/$pg_major/lib/pgxs/src/test kind
 	shift
 	as_server mkdir "$tap" "$tap/ports" "$tap/drivers" && mkdir "$tap/perl" || return
-	(cd "$top" && cp -r test/t README.md docs examples deploy docker monitoring sql "$tap/" && cp -r test/perl/. tools/perl/. "$tap/perl/") || return
+	(cd "$top" && cp -r test/t README.md CHANGELOG.md docs examples deploy docker monitoring sql "$tap/" && cp -r test/perl/. tools/perl/. "$tap/perl/") || return
 	for kind in disk link; do
 		cc -std=c11 -O1 -shared -fPIC -o "$tap/${kind}_faults.so" "$top/test/faults/${kind}_faults.c" || return
 	done

@@ -33,9 +33,9 @@ for my $engine (@engines)
 		if ($engine eq 'multi_writer')
 		{
 			# This is what happens to a user who has not turned the daily check off.
-			$cluster->expect(1, 'difference stall');
-			$cluster->try(1, 'SELECT paxos_verify()');
-			like($cluster->try(1, "SELECT paxos_put('refused', 'x')")->{err}, qr/has diverged/, '0.7.0 wrongly stops writing keys');
+			$cluster->expect([ 1 .. 3 ], 'difference stall');
+			recount_each_second($cluster, 1);
+			$cluster->wait_for('0.7.0 to stop writing keys', sub { $cluster->try(1, "SELECT paxos_put('other', 'x')")->{err} =~ /has diverged/ });
 		}
 		upgrade($cluster);
 		survives_recount_and_failover($cluster, $expected, $engine);
