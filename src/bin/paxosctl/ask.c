@@ -65,7 +65,8 @@ static enum verdict judge(const PGresult *result, const PGconn *server)
 	};
 	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 
-	if (PQresultStatus(result) == PGRES_TUPLES_OK || PQresultStatus(result) == PGRES_COMMAND_OK)
+	if (PQresultStatus(result) == PGRES_TUPLES_OK || PQresultStatus(result) == PGRES_COMMAND_OK ||
+		PQresultStatus(result) == PGRES_COPY_IN || PQresultStatus(result) == PGRES_COPY_OUT)
 		return ANSWERED;
 	if (state == NULL || PQstatus(server) == CONNECTION_BAD)
 		return LOST;
@@ -117,16 +118,6 @@ static bool leave_if_too_old(struct connection *connection, const char *text)
 	return true;
 }
 
-static const char *text_for_server(const struct connection *connection, const struct statement *statement)
-{
-	char *missing =
-		statement->older_text != NULL ? connection_missing_function(connection, statement->query.text) : NULL;
-	const char *text = missing != NULL ? statement->older_text : statement->query.text;
-
-	free(missing);
-	return text;
-}
-
 /* ---------------------------------------------------------------- one attempt */
 
 /* Counts the rows that the user has seen: they can't be taken back, so a broken answer is not begun anew. */
@@ -167,9 +158,8 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 	struct connection *connection = attempts->connection;
 	struct query query = attempts->statement->query;
 	struct seen seen = {&attempts->statement->query, 0};
-	char *text = attempts->statement->is_verbatim
-					 ? copy_text(query.text)
-					 : connection_qualify(connection, text_for_server(connection, attempts->statement));
+	char *text =
+		attempts->statement->is_verbatim ? copy_text(query.text) : connection_qualify(connection, query.text);
 	PGresult *result = NULL;
 	enum verdict verdict;
 	enum wake wake;
@@ -234,21 +224,17 @@ static bool makes_own_id(const struct statement *statement)
 
 /*
  * Only an ID from paxos_request_id() can be settled as "not applied" on a cluster that has forgotten others (O6).  The random one stays
- * if the server lacks that function or refuses the call.  Any verdict but ANSWERED means that the write should not be sent there.
+ * if the server refuses the call.  Any verdict but ANSWERED means that the write should not be sent there.
  */
 static enum verdict fetch_request_id(struct attempts *attempts, int64_t until, bool *interrupted)
 {
-	/* O7.  The argument came with the same release as that function. */
-	const struct statement question = {
-		.query.text = strstr(attempts->connection->functions, " paxos_watch_stream ") != NULL
-						  ? "SELECT @paxos_request_id(true)"
-						  : "SELECT @paxos_request_id()"};
+	/* O7.  Version 0.7.0 has another default. */
+	const struct statement question = {.query.text = "SELECT @paxos_request_id(true)"};
 	const struct statement *write = attempts->statement;
 	struct attempts asked = {.connection = attempts->connection, .statement = &question};
 	enum verdict verdict;
 
-	if (!makes_own_id(write) || attempts->was_sent ||
-		strstr(attempts->connection->functions, " paxos_request_id ") == NULL)
+	if (!makes_own_id(write) || attempts->was_sent)
 		return ANSWERED;
 	verdict = exchange(&asked, until, interrupted);
 	if (verdict == ANSWERED)
@@ -299,8 +285,7 @@ static enum verdict attempt(struct attempts *attempts)
 		case REACH_YES:
 			break;
 	}
-	if (!statement->is_verbatim &&
-		leave_if_too_old(attempts->connection, text_for_server(attempts->connection, statement)))
+	if (!statement->is_verbatim && leave_if_too_old(attempts->connection, statement->query.text))
 		return NOT_HERE;
 	/* One that leaves at the last moment would make "unknown" of a write that all others were refused. */
 	if (until < now_ms() + least_ms)

@@ -23,8 +23,7 @@ enum effect
 
 struct statement
 {
-	struct query query;     /* "@" in its text is the schema of the functions */
-	const char *older_text; /* for a server that lacks a function of the query, or NULL */
+	struct query query; /* "@" in its text is the schema of the functions */
 	enum effect effect;
 	const char *request_id;
 	char *random_id;  /* the buffer of request_id if paxosctl has made it up; a server's ID may replace it */

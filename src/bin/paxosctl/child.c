@@ -3,6 +3,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <libpq-fe.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,6 +16,7 @@
 #endif
 
 #include "child.h"
+#include "memory.h"
 #include "say.h"
 
 /* What a shell exits with where there is no such program. */
@@ -37,18 +39,23 @@ static FILE *file_of(const char *text)
 	return NULL;
 }
 
-static void run(char *const *words, const struct variable *variables, FILE *input)
+/* Ignored and blocked signals survive exec.  A write at the prompt ignores SIGPIPE, and the supervisor blocks all. */
+static void reset_signals(bool outlives_parent)
 {
 	sigset_t none;
 
 #ifdef __linux__
-	prctl(PR_SET_PDEATHSIG, SIGTERM);
+	prctl(PR_SET_PDEATHSIG, outlives_parent ? 0 : SIGTERM);
 #endif
-	/* Ignored and blocked signals survive exec.  A write at the prompt ignores SIGPIPE, and the supervisor blocks all. */
 	signal(SIGINT, SIG_DFL);
 	signal(SIGPIPE, SIG_DFL);
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
+}
+
+static void run(char *const *words, const struct variable *variables, FILE *input)
+{
+	reset_signals(false);
 	for (; variables->name != NULL; variables++)
 		setenv(variables->name, variables->value, 1);
 	if (input != NULL)
@@ -96,7 +103,10 @@ pid_t child_spawn(char *const *words, int output, int errors, bool is_daemon)
 	dup2(errors, STDERR_FILENO);
 	/* A shell would otherwise go back to the real user, who may be root. */
 	if (setregid(getegid(), getegid()) == 0 && setreuid(geteuid(), geteuid()) == 0)
+	{
+		reset_signals(is_daemon);
 		execv(words[0], words);
+	}
 	complain("could not run \"%s\": %s", words[0], strerror(errno));
 	_exit(EXIT_FAILURE);
 }
@@ -118,4 +128,23 @@ bool child_wait(pid_t child, int *status)
 		return false;
 	*status = child_exit_status(wait_status);
 	return true;
+}
+
+bool child_succeeds(pid_t child)
+{
+	int status;
+
+	return child > 0 && child_wait(child, &status) && status == 0;
+}
+
+/* Debian's package has paxosctl in /usr/bin, apart from the server. */
+char *child_server_programs(void)
+{
+	char *self = realpath("/proc/self/exe", NULL);
+	char *server = format_text("%s/postgres", self != NULL ? dirname(self) : SERVER_BINDIR);
+	char *directory = copy_text(access(server, X_OK) == 0 ? dirname(server) : SERVER_BINDIR);
+
+	free(server);
+	free(self);
+	return directory;
 }

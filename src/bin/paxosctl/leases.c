@@ -107,10 +107,10 @@ static struct table *table_of_events(const struct session *session, const struct
 	return NULL;
 }
 
-/* The wait is short, so that a node that says nothing is soon left.  paxos_watch() serves the extension before 0.7.0. */
-#define WATCH_QUERY(function, prefix)                                                                        \
-	"SELECT kind, revision, key, value, create_revision, seen FROM @" function                               \
-	"(CASE WHEN $1 OPERATOR(pg_catalog.<>) '' THEN $1::bigint END, " prefix ", '1 s'::interval, $3)"
+/* The wait is short, so that a node that says nothing is soon left. */
+static const char watch_query[] =
+	"SELECT kind, revision, key, value, create_revision, seen FROM @paxos_watch_stream"
+	"(CASE WHEN $1 OPERATOR(pg_catalog.<>) '' THEN $1::bigint END, ARRAY[$2], '1 s'::interval, $3)";
 
 /* Whoever is asked next, "seen" is where to go on. */
 enum exit_status run_watch(struct session *session, const struct arguments *arguments)
@@ -119,12 +119,11 @@ enum exit_status run_watch(struct session *session, const struct arguments *argu
 	struct watcher watcher = {.program = arguments->behind > 0 ? arguments->words + n_words : NULL};
 	const struct statement watch = {
 		.repeats = true,
-		.query = {WATCH_QUERY("paxos_watch_stream", "ARRAY[$2]"),
+		.query = {watch_query,
 				  {watcher.seen, n_words > 0 ? arguments->words[0] : "", partition_of(arguments)},
 				  3,
 				  take_event,
-				  &watcher},
-		.older_text = WATCH_QUERY("paxos_watch", "$2")};
+				  &watcher}};
 	enum exit_status status = EXIT_DONE;
 
 	if (n_words > 1)

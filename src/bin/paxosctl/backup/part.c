@@ -3,8 +3,9 @@
  */
 #include <stdlib.h>
 
+#include "ask.h"
 #include "part.h"
-#include "query.h"
+#include "request.h"
 #include "say.h"
 
 const char *part_keep(struct part *part, char *text)
@@ -22,56 +23,49 @@ const char *part_literal(struct part *part, const char *text)
 	return quoted;
 }
 
-/* Like PQexec(), but Ctrl-C cancels the statement, and returns NULL at once. */
-static PGresult *execute_cancelably(PGconn *server, const char *sql)
+PGresult *part_execute(struct part *part, struct connection *server, const char *sql)
 {
-	PGresult *result = NULL;
+	const struct statement statement = {.query.text = sql,
+										.is_verbatim = true,
+										.no_limit = true,
+										.in_transaction = true,
+										.keeps_interrupt = true};
 
-	if (interrupt_came() || !PQsendQuery(server, sql) ||
-		query_receive(server, &(struct query){0}, NEVER, &result) == WAKE_READY)
-		return result;
-	connection_cancel(&(struct connection){.server = server});
-	PQclear(result);
-	return NULL;
+	return ask(server, &statement, timeout_of(part->arguments), NULL);
 }
 
-PGresult *part_execute(PGconn *server, const char *sql)
+bool part_run(struct part *part, struct connection *server, char *sql)
 {
-	PGresult *result = execute_cancelably(server, sql);
-	ExecStatusType status = PQresultStatus(result);
-	char *trouble;
-
-	if (status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK || status == PGRES_COPY_IN ||
-		status == PGRES_COPY_OUT)
-		return result;
-	trouble = result == NULL && interrupt_came() ? copy_text("canceled") : trouble_text(result, server);
-	complain("%s", trouble);
-	free(trouble);
-	PQclear(result);
-	return NULL;
-}
-
-bool part_run(struct part *part, PGconn *server, char *sql)
-{
-	PGresult *result = part_execute(server, part_keep(part, sql));
+	PGresult *result = part_execute(part, server, part_keep(part, sql));
 
 	PQclear(result);
 	return result != NULL;
 }
 
-const struct connection *part_target_cluster(const struct part *part)
+/* Row security must not hide rows silently. */
+bool part_configure(struct part *part, struct connection *server)
 {
-	return part->first_shard.n_nodes > 0 ? &part->first_shard : &part->cluster;
+	return part_run(
+		part, server,
+		copy_text(
+			"SELECT pg_catalog.set_config(name, value, false) FROM (VALUES ('search_path', 'pg_catalog, "
+			"pg_temp'), "
+			"('client_encoding', 'UTF8'), ('client_min_messages', 'warning'), ('DateStyle', 'ISO'), "
+			"('IntervalStyle', 'postgres'), "
+			"('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'), "
+			"('statement_timeout', '0'), "
+			"('default_transaction_read_only', 'off'), ('row_security', 'off'), ('lock_timeout', '10s')) "
+			"AS settings (name, value) WHERE " NO_TRANSACTION_TIMEOUT));
 }
 
 bool part_restore_scratch(struct part *part, struct scratch *scratch, const struct restore_plan *plan)
 {
-	return scratch_restore(scratch, plan) && part_run(part, scratch->server, copy_text(SESSION_SETTINGS));
+	return scratch_restore(scratch, plan) && part_configure(part, &scratch->server);
 }
 
 const char *part_value_of(struct part *part, char *sql)
 {
-	PGresult *row = part_execute(part->target, part_keep(part, sql));
+	PGresult *row = part_execute(part, part->target, part_keep(part, sql));
 	const char *value = row != NULL ? part_keep(part, copy_text(PQgetvalue(row, 0, 0))) : NULL;
 
 	PQclear(row);
@@ -87,7 +81,8 @@ bool part_commit(struct part *part, char *sql)
 	return done;
 }
 
-bool part_copy(struct part *part, PGconn *from, char *copy_out, PGconn *to, char *copy_in)
+bool part_copy(struct part *part, struct connection *from, char *copy_out, struct connection *to,
+			   char *copy_in)
 {
 	char *row;
 	int length;
@@ -96,13 +91,14 @@ bool part_copy(struct part *part, PGconn *from, char *copy_out, PGconn *to, char
 	part_keep(part, copy_in);
 	if (!part_run(part, from, copy_out) || !part_run(part, to, copy_text(copy_in)))
 		return false;
-	for (; copied && (length = PQgetCopyData(from, &row, false)) > 0; PQfreemem(row))
-		copied = PQputCopyData(to, row, length) == 1 && !interrupt_came();
+	(void) PQsetnonblocking(to->server, 0);
+	for (; copied && (length = PQgetCopyData(from->server, &row, false)) > 0; PQfreemem(row))
+		copied = PQputCopyData(to->server, row, length) == 1 && !interrupt_came();
 	/* A row that is missing from the copy would be deleted from the target, so both ends must confirm that it is complete. */
-	copied = copied && PQputCopyEnd(to, NULL) == 1;
+	copied = copied && PQputCopyEnd(to->server, NULL) == 1;
 	for (int end = 0; end < 2 && copied; end++)
 	{
-		PGconn *server = end == 0 ? from : to;
+		PGconn *server = (end == 0 ? from : to)->server;
 		PGresult *result = PQgetResult(server);
 
 		if (!(copied = PQresultStatus(result) == PGRES_COMMAND_OK))

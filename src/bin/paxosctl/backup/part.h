@@ -9,14 +9,6 @@
 #include "memory.h"
 #include "scratch.h"
 
-/* Row security must not hide rows silently. */
-#define SESSION_SETTINGS                                                                                     \
-	"SET search_path = pg_catalog, pg_temp; SET client_encoding = UTF8; SET DateStyle = ISO; "               \
-	"SET IntervalStyle = postgres; SET idle_session_timeout = 0; "                                           \
-	"SET idle_in_transaction_session_timeout = 0; SET default_transaction_read_only = off; "                 \
-	"SET row_security = off; SET lock_timeout = '10s'; SET statement_timeout = 0; "                          \
-	"SELECT " NO_TRANSACTION_TIMEOUT
-
 /* With --into, the keys go into this table of an ordinary database. */
 #define KEYS_TABLE "public.restored_keys"
 
@@ -24,14 +16,14 @@
 struct part
 {
 	const struct arguments *arguments;
-	struct connection cluster; /* not opened with --into */
-	PGconn *target;
+	struct connection given;   /* the cluster, or the database of --into */
+	struct connection *target; /* that one, or first_shard */
 	struct scratch scratch;
 	struct texts owned;
 	bool fills_table; /* --into */
 	bool is_unknown;  /* whether the target was changed */
 
-	struct connection first_shard; /* replaces "cluster" if keys are restored into a sharded store */
+	struct connection first_shard; /* is the target if keys are restored into a sharded store */
 	const char *all_keys;          /* the relation with the target's keys, leased or not */
 
 	const char *source;  /* FROM clause in the scratch server */
@@ -46,22 +38,23 @@ struct part
 const char *part_keep(struct part *part, char *text);
 #define part_format(part, ...) part_keep(part, format_text(__VA_ARGS__))
 const char *part_literal(struct part *part, const char *text);
-PGresult *part_execute(PGconn *server, const char *sql);
+PGresult *part_execute(struct part *part, struct connection *server, const char *sql);
 
-/* Returns the connection that "target" belongs to, unless --into is given. */
-const struct connection *part_target_cluster(const struct part *part);
+/* Overrides the defaults of a session that would change the result. */
+bool part_configure(struct part *part, struct connection *server);
 /* Starts a scratch server with what the plan describes. */
 bool part_restore_scratch(struct part *part, struct scratch *scratch, const struct restore_plan *plan);
 
 /* These take over the statement. */
-bool part_run(struct part *part, PGconn *server, char *sql);
+bool part_run(struct part *part, struct connection *server, char *sql);
 /* Runs a query with one value on the target. */
 const char *part_value_of(struct part *part, char *sql);
 /* Runs a statement that commits changes to the target.  After an error, its outcome counts as unknown. */
 bool part_commit(struct part *part, char *sql);
 
 /* Runs COPY TO STDOUT on one server and COPY FROM STDIN on the other. */
-bool part_copy(struct part *part, PGconn *from, char *copy_out, PGconn *to, char *copy_in);
+bool part_copy(struct part *part, struct connection *from, char *copy_out, struct connection *to,
+			   char *copy_in);
 
 /* ---- part_keys.c */
 

@@ -90,12 +90,13 @@ static const char *decode_ownership(struct part *part, const char *self_row, con
 }
 
 /* Returns the condition for the keys of the selected partition that a scratch server owns, or NULL after reporting an error. */
-static const char *owned_keys(struct part *part, PGconn *server, bool *is_shard)
+static const char *owned_keys(struct part *part, struct connection *server, bool *is_shard)
 {
-	PGresult *row = part_execute(
-		server, "SELECT self.value, own.value FROM paxoskv.kv AS self LEFT JOIN paxoskv.kv AS own "
-				"ON own.partition = self.partition AND own.key = '" SHARD_OWN "' "
-				"WHERE self.partition = '" MEMBERS_PARTITION "' AND self.key = '" SHARD_SELF "'");
+	PGresult *row =
+		part_execute(part, server,
+					 "SELECT self.value, own.value FROM paxoskv.kv AS self LEFT JOIN paxoskv.kv AS own "
+					 "ON own.partition = self.partition AND own.key = '" SHARD_OWN "' "
+					 "WHERE self.partition = '" MEMBERS_PARTITION "' AND self.key = '" SHARD_SELF "'");
 	const char *condition = NULL;
 
 	*is_shard = PQntuples(row) > 0;
@@ -111,7 +112,7 @@ static bool select_from_cluster(struct part *part, const struct restore_plan *pl
 	bool is_shard;
 
 	if (!part_restore_scratch(part, &part->scratch, plan) ||
-		(*covered = owned_keys(part, part->scratch.server, &is_shard)) == NULL)
+		(*covered = owned_keys(part, &part->scratch.server, &is_shard)) == NULL)
 		return false;
 	if (is_shard)
 		remark("this covers only the keys that one shard owned at that point; all other keys are left alone");
@@ -127,17 +128,17 @@ static bool collect_shard(struct part *part, const struct restore_plan *plan, bo
 	const char *owned = NULL;
 	bool is_shard;
 	bool collected = part_restore_scratch(part, scratch, plan) &&
-					 (owned = owned_keys(part, scratch->server, &is_shard)) != NULL;
+					 (owned = owned_keys(part, &scratch->server, &is_shard)) != NULL;
 
 	if (collected && is_first)
-		collected = part_run(part, scratch->server,
+		collected = part_run(part, &scratch->server,
 							 format_text("CREATE TEMP TABLE collected AS SELECT * FROM %s AS t",
 										 selection(part, "paxoskv.kv", owned)));
 	else if (collected)
 		collected = part_copy(
-			part, scratch->server,
+			part, &scratch->server,
 			format_text("COPY (SELECT * FROM %s AS t) TO STDOUT", selection(part, "paxoskv.kv", owned)),
-			part->scratch.server, copy_text("COPY pg_temp.collected FROM STDIN"));
+			&part->scratch.server, copy_text("COPY pg_temp.collected FROM STDIN"));
 	scratch_remove(&other);
 	return collected;
 }
@@ -179,7 +180,7 @@ bool part_select_keys(struct part *part, struct restore_plan *plan)
 bool part_copy_ttls(struct part *part)
 {
 	return part_run(part, part->target, copy_text("CREATE TEMP TABLE ttls (key text, ttl interval)")) &&
-		   part_copy(part, part->scratch.server,
+		   part_copy(part, &part->scratch.server,
 					 format_text("COPY (SELECT key, (SELECT sum(get_byte(hash, 16 + i)::bigint << 8 * i) "
 								 "FROM generate_series(0, 7) AS i) * interval '1 ms' "
 								 "FROM %s AS t WHERE octet_length(hash) > 16) TO STDOUT",
@@ -189,12 +190,15 @@ bool part_copy_ttls(struct part *part)
 
 bool part_read_current_keys(struct part *part)
 {
-	if (part->first_shard.n_nodes == 0)
-		return part_run(part, part->target, format_text("SELECT %s.paxos_sync()", part->cluster.schema));
-	return part_run(part, part->target,
-					format_text("SELECT %s.paxos_sync(); CREATE TEMP TABLE present AS SELECT * FROM "
-								"%s.paxos_prefix(%s::text, NULL::bigint, %s::text, "
-								"'linearizable'::text); ANALYZE pg_temp.present",
-								part->first_shard.schema, part->first_shard.schema, prefix_literal(part),
-								part_literal(part, partition_of(part->arguments))));
+	const char *schema = part->target->schema;
+
+	if (!part_run(part, part->target, format_text("SELECT %s.paxos_sync()", schema)))
+		return false;
+	return part->first_shard.n_nodes == 0 ||
+		   (part_run(part, part->target,
+					 format_text("CREATE TEMP TABLE present AS SELECT * FROM "
+								 "%s.paxos_prefix(%s::text, NULL::bigint, %s::text, 'linearizable'::text)",
+								 schema, prefix_literal(part),
+								 part_literal(part, partition_of(part->arguments)))) &&
+			part_run(part, part->target, copy_text("ANALYZE pg_temp.present")));
 }

@@ -22,32 +22,30 @@
 /* ---------------------------------------------------------------- the target */
 
 /* Leased keys are left alone, and only the first shard knows which those are. */
-static bool connect_to_cluster(struct part *part)
+static bool connect_to_cluster(struct part *part, const struct connection *model)
 {
-	const struct statement anything = {.query = {"SELECT true"}};
-	enum exit_status status = ask_status(&part->cluster, &anything, timeout_of(part->arguments));
-
-	if (status != EXIT_DONE ||
-		!connect_to_first_shard(&part->first_shard, &part->cluster, timeout_of(part->arguments),
+	part->given = connection_duplicate(model, "-c statement_timeout=0");
+	if (!connect_to_first_shard(&part->first_shard, &part->given, timeout_of(part->arguments),
 								"SELECT cluster_id FROM @paxos_status()"))
 		return false;
 	if (part->first_shard.n_nodes > 0)
-		status = ask_status(&part->first_shard, &anything, timeout_of(part->arguments));
-	part->target = part_target_cluster(part)->server;
-	return status == EXIT_DONE && PQsetnonblocking(part->target, 0) == 0;
+		part->target = &part->first_shard;
+	return true;
 }
 
-static bool connect_to_target(struct part *part)
+static bool connect_to_target(struct part *part, const struct connection *model)
 {
-	const char *const keywords[] = {"dbname", "fallback_application_name", NULL};
-	const char *const values[] = {part->arguments->option[OPTION_INTO], "paxosctl", NULL};
+	const struct statement anything = {.query = {"SELECT true"}};
+	const struct arguments into = {.option[OPTION_DBNAME] = part->arguments->option[OPTION_INTO],
+								   .option[OPTION_NO_PASSWORD] = part->arguments->option[OPTION_NO_PASSWORD]};
 
-	if (values[0] == NULL)
-		return connect_to_cluster(part);
-	part->target = PQconnectdbParams(keywords, values, true);
-	if (PQstatus(part->target) != CONNECTION_OK)
-		complain("%s", part_keep(part, trouble_text(NULL, part->target)));
-	return PQstatus(part->target) == CONNECTION_OK;
+	part->target = &part->given;
+	if (part->fills_table ? !connection_prepare(&part->given, &into) : !connect_to_cluster(part, model))
+		return false;
+	part->target->accepts_plain_server = part->fills_table;
+	/* Unlike the later statements, this one may try several hosts. */
+	return ask_status(part->target, &anything, timeout_of(part->arguments)) == EXIT_DONE &&
+		   part_configure(part, part->target);
 }
 
 /* ---------------------------------------------------------------- what is restored */
@@ -70,7 +68,7 @@ static bool copy_rows(struct part *part)
 		part_run(part, part->target,
 				 format_text("CREATE TEMP TABLE wanted AS SELECT %s FROM %s AS t LIMIT 0", part->columns,
 							 part->current)) &&
-		part_copy(part, part->scratch.server,
+		part_copy(part, &part->scratch.server,
 				  format_text("COPY (SELECT %s FROM %s AS t) TO STDOUT", part->columns, part->source),
 				  part->target, copy_text("COPY pg_temp.wanted FROM STDIN"));
 
@@ -89,7 +87,7 @@ static bool copy_rows(struct part *part)
 
 static bool write_keys(struct part *part)
 {
-	const char *schema = part_target_cluster(part)->schema;
+	const char *schema = part->target->schema;
 
 	return part_copy_ttls(part) &&
 		   part_commit(
@@ -121,13 +119,12 @@ static bool check_owner(struct part *part)
 /* The transaction stays open, so a dry run or an error rolls back on disconnecting. */
 static bool prepare_table(struct part *part)
 {
-	return part_run(
-			   part, part->target,
-			   copy_text("BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL client_min_messages = warning; "
-						 "CREATE TABLE IF NOT EXISTS " KEYS_TABLE
-						 " (partition text, key text, value text, revision bigint, "
-						 "written_at timestamptz, PRIMARY KEY (partition, key)); "
-						 "LOCK TABLE " KEYS_TABLE " IN SHARE ROW EXCLUSIVE MODE")) &&
+	return part_run(part, part->target, copy_text("BEGIN ISOLATION LEVEL READ COMMITTED")) &&
+		   part_run(part, part->target,
+					copy_text("CREATE TABLE IF NOT EXISTS " KEYS_TABLE
+							  " (partition text, key text, value text, revision bigint, "
+							  "written_at timestamptz, PRIMARY KEY (partition, key))")) &&
+		   part_run(part, part->target, copy_text("LOCK TABLE " KEYS_TABLE " IN SHARE ROW EXCLUSIVE MODE")) &&
 		   check_owner(part);
 }
 
@@ -147,11 +144,11 @@ static bool write_table(struct part *part)
 
 static bool show_changes(struct part *part, struct session *session)
 {
-	PGresult *rows =
-		part_execute(part->target, part_format(part,
-											   "SELECT action, ROW(partition, key)::text COLLATE \"C\" AS "
-											   "key FROM %s AS c ORDER BY 2 LIMIT " CHANGES_SHOWN,
-											   part->changes));
+	PGresult *rows = part_execute(part, part->target,
+								  part_format(part,
+											  "SELECT action, ROW(partition, key)::text COLLATE \"C\" AS "
+											  "key FROM %s AS c ORDER BY 2 LIMIT " CHANGES_SHOWN,
+											  part->changes));
 
 	if (rows != NULL)
 		print_table(part->arguments, &session->connection, rows);
@@ -221,23 +218,18 @@ static bool choose_shard(const struct arguments *arguments, struct restore_plan 
 
 enum exit_status restore_part(struct session *session, const struct arguments *arguments)
 {
-	struct part part = {.arguments = arguments,
-						.fills_table = arguments->option[OPTION_INTO] != NULL,
-						.cluster = connection_duplicate(&session->connection, "-c statement_timeout=0")};
+	struct part part = {.arguments = arguments, .fills_table = arguments->option[OPTION_INTO] != NULL};
 	struct restore_plan plan = {0};
 	bool done;
 
 	interrupt_on_termination(true);
-	done = check_options(arguments) && connect_to_target(&part) &&
-		   part_run(&part, part.target, copy_text(SESSION_SETTINGS)) && plan_restore(&plan, arguments) &&
-		   choose_shard(arguments, &plan) && part_select_keys(&part, &plan) &&
-		   bring_back(&part, session, describe_point(&part, &plan));
+	done = check_options(arguments) && connect_to_target(&part, &session->connection) &&
+		   plan_restore(&plan, arguments) && choose_shard(arguments, &plan) &&
+		   part_select_keys(&part, &plan) && bring_back(&part, session, describe_point(&part, &plan));
 	if (part.is_unknown)
 		complain("some or all of the changes may have been made\nHINT:  Run the same command again. It "
 				 "writes only what still differs.");
-	if (part.fills_table)
-		PQfinish(part.target);
-	connection_leave(&part.cluster, NULL);
+	PQfinish(part.given.server);
 	connection_free(&part.first_shard);
 	scratch_remove(&part.scratch);
 	plan_free(&plan);

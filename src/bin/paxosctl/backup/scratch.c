@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <ftw.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,14 +14,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "ask.h"
 #include "backup.h"
 #include "child.h"
+#include "request.h"
 #include "restore.h"
 #include "say.h"
 #include "scratch.h"
 #include "wait.h"
 
-#define SERVER_LOG "server.log"
 #define POLL_MS 50
 #define OPEN_DIRECTORIES 16
 /* The catalogs, and the first segments of the WAL and of the log. */
@@ -51,39 +51,33 @@ static void restore_variables(char **original)
 	environ = original;
 }
 
-/* Starts one of PostgreSQL's programs, with its standard output discarded.  The words end with NULL. */
-static pid_t start_program(const struct scratch *scratch, const char *const *words)
+static void show_log(const struct scratch *scratch)
 {
-	struct texts command = {0};
-	int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
-	int output = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
-	pid_t child;
+	char *line = NULL;
+	size_t size = 0;
 
-	texts_add(&command, format_text("%s/%s", scratch->programs, words[0]));
-	while (*++words != NULL)
-		texts_add(&command, copy_text(*words));
-	fflush(stdout);
-	dup2(null, STDOUT_FILENO);
-	child = child_start(command.item, (const struct variable[]){{0}}, NULL);
-	dup2(output, STDOUT_FILENO);
-	close(output);
-	close(null);
-	texts_free(&command);
-	return child;
+	rewind(scratch->log);
+	while (getline(&line, &size, scratch->log) > 0)
+		complain("temporary server: %.*s", (int) strcspn(line, "\n"), line);
+	free(line);
+	complain(
+		"could not start the temporary server\n"
+		"HINT:  This command needs paxoskv installed for the PostgreSQL in \"%s\", and space in $TMPDIR.",
+		scratch->programs);
 }
 
-static bool run_program(const struct scratch *scratch, const char *const *words)
+/* The first word is the name of one of PostgreSQL's programs, and the last is NULL. */
+static pid_t start_program(const struct scratch *scratch, const char **words)
 {
-	pid_t child = start_program(scratch, words);
-	int status;
+	char *path = format_text("%s/%s", scratch->programs, words[0]);
+	int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+	pid_t child;
 
-	if (child > 0 && child_wait(child, &status) && status == 0)
-		return true;
-	complain("%s failed for the temporary server\n"
-			 "HINT:  This command needs PostgreSQL's server programs and paxoskv on this machine, and "
-			 "space in $TMPDIR.",
-			 words[0]);
-	return false;
+	words[0] = path;
+	child = child_spawn((char *const *) words, null, fileno(scratch->log), false);
+	close(null);
+	free(path);
+	return child;
 }
 
 static bool make_directory(struct scratch *scratch)
@@ -91,7 +85,6 @@ static bool make_directory(struct scratch *scratch)
 	const char *parent = getenv("TMPDIR");
 	char *directory =
 		format_text("%s/paxosctl.XXXXXX", parent != NULL && parent[0] == '/' ? parent : "/var/tmp");
-	char *self = realpath("/proc/self/exe", NULL);
 
 	if (geteuid() == 0)
 		complain("cannot start a temporary server as root\nHINT:  Run paxosctl as another user, such as "
@@ -100,19 +93,11 @@ static bool make_directory(struct scratch *scratch)
 			 strlen(directory) + sizeof "/.s.PGSQL.5432" > sizeof((struct sockaddr_un){0}.sun_path))
 		complain("cannot create a socket in \"%s\"\nHINT:  Set TMPDIR to a short path without commas.",
 				 directory);
-	else if (self == NULL || mkdtemp(directory) == NULL)
+	else if ((scratch->log = tmpfile()) == NULL || mkdtemp(directory) == NULL)
 		complain("could not create directory \"%s\": %s", directory, strerror(errno));
 	else
-	{
-		char *initdb = format_text("%s/initdb", dirname(self));
-
-		/* Debian's package has paxosctl in /usr/bin, apart from the server. */
-		scratch->programs = copy_text(access(initdb, X_OK) == 0 ? dirname(initdb) : SERVER_BINDIR);
-		free(initdb);
 		scratch->directory = copy_text(directory);
-	}
 	free(directory);
-	free(self);
 	return scratch->directory != NULL;
 }
 
@@ -136,100 +121,54 @@ static bool check_space(const struct scratch *scratch, const struct contents *ba
 	return false;
 }
 
-static void show_log(const struct scratch *scratch)
-{
-	char *path = format_text("%s/" SERVER_LOG, scratch->directory);
-	FILE *file = fopen(path, "re");
-	char *line = NULL;
-	size_t size = 0;
-
-	while (file != NULL && getline(&line, &size, file) > 0)
-		complain("temporary server: %.*s", (int) strcspn(line, "\n"), line);
-	if (file != NULL)
-		fclose(file);
-	free(line);
-	free(path);
-}
-
-/* Like start_program(), but its errors go to SERVER_LOG. */
-static pid_t start_with_log(const struct scratch *scratch, const char *const *words)
-{
-	char *path = format_text("%s/" SERVER_LOG, scratch->directory);
-	int log = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-	int errors = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
-	pid_t child = -1;
-
-	if (log < 0)
-		complain("could not create file \"%s\": %s", path, strerror(errno));
-	else
-	{
-		dup2(log, STDERR_FILENO);
-		child = start_program(scratch, words);
-		dup2(errors, STDERR_FILENO);
-		close(log);
-	}
-	close(errors);
-	free(path);
-	return child;
-}
-
 static bool start_server(struct scratch *scratch)
 {
 	const char *directory = scratch->directory;
-	const char *const postgres[] = {"postgres",
-									"-D",
-									directory,
-									"-k",
-									directory,
-									"-p",
-									"5432",
-									"--listen_addresses=",
-									"--max_worker_processes=24",
-									"--shared_preload_libraries=paxoskv",
-									"--paxoskv.verify_interval=0",
-									"--paxoskv.node_id=1",
-									"--paxoskv.commit_timeout=1h",
-									"--log_line_prefix=",
-									"--lc_messages=C",
-									"--full_page_writes=off",
-									NULL};
+	const char *initdb[] = {"initdb",          "--no-sync",   "--auth=trust",
+							"--encoding=UTF8", "--no-locale", "--username=postgres",
+							"--pgdata",        directory,     NULL};
+	const char *postgres[] = {"postgres",
+							  "-D",
+							  directory,
+							  "-k",
+							  directory,
+							  "-p",
+							  "5432",
+							  "--listen_addresses=",
+							  "--max_worker_processes=24",
+							  "--shared_preload_libraries=paxoskv",
+							  "--paxoskv.verify_interval=0",
+							  "--paxoskv.node_id=1",
+							  "--paxoskv.commit_timeout=1h",
+							  "--log_line_prefix=",
+							  "--lc_messages=C",
+							  "--full_page_writes=off",
+							  NULL};
 
-	scratch->postmaster = start_with_log(scratch, postgres);
-	while (PQping(scratch->conninfo) != PQPING_OK)
+	scratch->programs = child_server_programs();
+	if (child_succeeds(start_program(scratch, initdb)))
+		scratch->postmaster = start_program(scratch, postgres);
+	while (scratch->postmaster > 0 && waitpid(scratch->postmaster, NULL, WNOHANG) == 0)
 	{
+		if (PQping(scratch->conninfo) == PQPING_OK)
+			return true;
 		if (wait_until(-1, 0, now_ms() + POLL_MS) == WAKE_INTERRUPTED)
 			return false;
-		if (scratch->postmaster < 0 || waitpid(scratch->postmaster, NULL, WNOHANG) != 0)
-		{
-			show_log(scratch);
-			complain("the temporary server did not start\nHINT:  paxoskv must be installed for the "
-					 "PostgreSQL in \"%s\".",
-					 scratch->programs);
-			scratch->postmaster = 0;
-			return false;
-		}
 	}
-	return true;
+	scratch->postmaster = 0;
+	if (!interrupt_came())
+		show_log(scratch);
+	return false;
 }
 
-static bool create_extension(struct scratch *scratch)
+static bool create_extension(struct scratch *scratch, const struct connection *model, int64_t timeout_ms)
 {
-	PGresult *result;
-	bool created;
+	const struct statement create = {
+		.query.text = "CREATE EXTENSION paxoskv", .no_limit = true, .keeps_interrupt = true};
 
-	scratch->server = PQconnectdb(scratch->conninfo);
-	result = PQexec(scratch->server, "CREATE EXTENSION paxoskv");
-	if (!(created = PQresultStatus(result) == PGRES_COMMAND_OK))
-		complain("could not set up the temporary server: %s", PQerrorMessage(scratch->server));
-	PQclear(result);
-	return created;
-}
-
-static bool run_initdb(const struct scratch *scratch)
-{
-	return run_program(scratch, (const char *[]){"initdb", "--no-sync", "--auth=trust", "--encoding=UTF8",
-												 "--no-locale", "--username=postgres", "--pgdata",
-												 scratch->directory, NULL});
+	scratch->server = connection_duplicate(model, "");
+	scratch->server.accepts_plain_server = true;
+	return ask_status(&scratch->server, &create, timeout_ms) == EXIT_DONE;
 }
 
 bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan)
@@ -248,8 +187,8 @@ bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan)
 						host, STREAMING_OPTIONS);
 		free(host);
 	}
-	scratch->is_set_up = restored && run_initdb(scratch) && start_server(scratch) &&
-						 create_extension(scratch) && connection_prepare(&connection, &arguments);
+	scratch->is_set_up = restored && start_server(scratch) && connection_prepare(&connection, &arguments) &&
+						 create_extension(scratch, &connection, timeout_of(&arguments));
 	restored = scratch->is_set_up && restore_privately(&connection, &arguments, plan);
 	restore_variables(variables);
 	return restored;
@@ -264,13 +203,15 @@ void scratch_remove(struct scratch *scratch)
 {
 	int status;
 
-	PQfinish(scratch->server);
+	PQfinish(scratch->server.server);
 	if (scratch->postmaster > 0 && waitpid(scratch->postmaster, NULL, WNOHANG) == 0 &&
 		kill(scratch->postmaster, SIGQUIT) == 0)
 		child_wait(scratch->postmaster, &status);
 	if (scratch->directory != NULL &&
 		nftw(scratch->directory, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) != 0)
 		complain("could not remove directory \"%s\": %s", scratch->directory, strerror(errno));
+	if (scratch->log != NULL)
+		fclose(scratch->log);
 	free(scratch->directory);
 	free(scratch->programs);
 	free(scratch->conninfo);

@@ -6,9 +6,10 @@
 #ifndef SCRATCH_H
 #define SCRATCH_H
 
-#include <libpq-fe.h>
+#include <stdio.h>
 #include <sys/types.h>
 
+#include "connection.h"
 #include "restore_plan.h"
 
 /* Zero-initialize it. */
@@ -19,7 +20,8 @@ struct scratch
 	char *conninfo;
 	bool is_set_up; /* the server was ready for the restore */
 	pid_t postmaster;
-	PGconn *server;
+	FILE *log;
+	struct connection server;
 };
 
 /* Starts the server, restores the plan into it, and connects.  Returns false if it has reported an error. */

@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
-#include <libgen.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,13 +33,6 @@ bool clone_pause(void)
 }
 
 /* ---------------------------------------------------------------- running programs */
-
-static bool succeeds(pid_t child)
-{
-	int status;
-
-	return child > 0 && child_wait(child, &status) && status == 0;
-}
 
 /* Starts the server, or only has it print a setting if one is named. */
 static pid_t spawn_postgres(struct clone *clone, const char *setting, int output, int errors)
@@ -71,7 +63,8 @@ static const char *read_setting(struct clone *clone, const char *name, const cha
 
 	if (files_check(output != NULL, "create a file in", P_tmpdir))
 	{
-		if (succeeds(spawn_postgres(clone, name, fileno(output), fallback != NULL ? null : STDERR_FILENO)))
+		if (child_succeeds(
+				spawn_postgres(clone, name, fileno(output), fallback != NULL ? null : STDERR_FILENO)))
 			value = read_whole_file(output);
 		fclose(output);
 	}
@@ -106,15 +99,6 @@ static void read_command_line(struct clone *clone, const char *directory)
 	}
 }
 
-/* Debian's package has paxosctl in /usr/bin, apart from the server. */
-static const char *default_programs(struct clone *clone)
-{
-	char *self = realpath("/proc/self/exe", NULL);
-	const char *directory = clone_keep(clone, self) != NULL ? dirname(self) : SERVER_BINDIR;
-
-	return access(clone_format(clone, "%s/postgres", directory), X_OK) == 0 ? directory : SERVER_BINDIR;
-}
-
 static bool find_data_directory(struct clone *clone)
 {
 	const char *path;
@@ -147,7 +131,7 @@ static bool find_data_directory(struct clone *clone)
 
 bool server_inspect(struct clone *clone, const char *directory)
 {
-	clone->programs = default_programs(clone);
+	clone->programs = clone_keep(clone, child_server_programs());
 	clone->config_directory = clone_keep(clone, realpath(directory, NULL));
 	if (!files_check(clone->config_directory != NULL, "open directory", directory) ||
 		!find_data_directory(clone))
@@ -317,8 +301,8 @@ static pid_t launch(struct clone *clone)
 	if (command != NULL)
 	{
 		remark("starting the server");
-		if (succeeds(child_spawn((char *const[]){"/bin/sh", "-c", (char *) command, NULL}, STDERR_FILENO,
-								 STDERR_FILENO, false)))
+		if (child_succeeds(child_spawn((char *const[]){"/bin/sh", "-c", (char *) command, NULL},
+									   STDERR_FILENO, STDERR_FILENO, false)))
 			return 0;
 		/* pg_ctl also fails if recovery takes longer than its timeout. */
 		return server_is_running(clone) ? 0 : -1;

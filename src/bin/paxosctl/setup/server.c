@@ -340,7 +340,6 @@ const char *local_path(const struct setup *setup, const char *name)
 static bool run_shell(const char *command, bool as_root)
 {
 	pid_t child;
-	int status;
 
 	if (as_root)
 		local_act_as_caller(true);
@@ -349,7 +348,7 @@ static bool run_shell(const char *command, bool as_root)
 						STDERR_FILENO, true);
 	if (as_root)
 		local_act_as_caller(false);
-	return child > 0 && child_wait(child, &status) && status == 0;
+	return child_succeeds(child);
 }
 
 static const char *read_control_groups(int pid)
