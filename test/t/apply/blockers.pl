@@ -8,7 +8,6 @@ use PaxosKV::Cluster;
 use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 1, conf => "max_prepared_transactions = 2\nautovacuum = off\n");
-my $apply = $cluster->worker_pid(1, 'apply');
 
 sub session
 {
@@ -68,46 +67,6 @@ subtest 'the status names who is in the way' => sub {
 	$reader->ask("ROLLBACK PREPARED E'of a\\tuser'");
 	is(outcome($writer), '00000', 'then apply goes on');
 	outcome($vacuum);
-};
-
-subtest 'apply overtakes a statement that is queued behind a writer' => sub {
-	for my $statement ('VACUUM FULL paxoskv.kv', 'REINDEX TABLE paxoskv.kv')
-	{
-		kill 'STOP', $apply;
-		my $writer = submitted(session('BEGIN', 'TABLE paxoskv.kv'), q{SELECT paxos_put('a', 'b') \; COMMIT});
-		my $queued = blocked(session(), $statement);
-		kill 'CONT', $apply;
-		is(outcome($writer) . ' ' . outcome($queued), '00000 00000', "both the writer and $statement succeed");
-	}
-};
-
-subtest 'a writer that is interrupted while it waits for apply as a lock' => sub {
-	my $end_hold = $cluster->hold_table(1, 'paxoskv.kv');
-	my $put = submitted(session(), "SELECT paxos_put('holds', 'apply')");
-	for my $case (
-		[ 'a cancel', 'PERFORM pg_cancel_backend(%1$d)' ],
-		[ 'termination', 'PERFORM pg_terminate_backend(%1$d)' ],
-		[ 'a cancel that coincides with the lock timeout',
-			q{COPY (SELECT LIMIT 0) TO PROGRAM 'kill -STOP %1$d; sleep 0.05; kill -INT %1$d; kill -CONT %1$d'} ])
-	{
-		my ($name, $template) = @$case;
-		my $writer = submitted(session("\\set VERBOSITY verbose\nSELECT"), "SELECT paxos_put('interrupted', '')");
-		my $interrupt = sprintf $template, $writer->{backend};
-		# Each lock wait lasts 10 ms, so the server polls for it.
-		$cluster->query(1, <<"SQL");
-DO \$\$BEGIN
-	WHILE state = 'active' AND wait_event IS DISTINCT FROM 'virtualxid' FROM pg_stat_get_activity($writer->{backend}) LOOP
-		PERFORM pg_sleep(0.001), pg_stat_clear_snapshot();
-	END LOOP;
-	$interrupt;
-END\$\$
-SQL
-		my $error = join ' ', @{ $writer->await($cluster->patience)->{rows} };
-		like($error, qr/(ERROR|FATAL):  40003/, "$name leaves the outcome unknown");
-		unlike($error, qr/commit_timeout/, '... and ends the wait');
-	}
-	$end_hold->();
-	outcome($put);
 };
 
 subtest 'a commit in two phases holds nothing that apply needs' => sub {

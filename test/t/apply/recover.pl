@@ -51,6 +51,7 @@ sub without_library
 }
 
 # The planted bug: a clear fails in the apply worker.  PostgreSQL evaluates the constant whenever it plans a statement on the table.
+# The bug is armed only after the restart, which also causes such statements.
 sub plant
 {
 	my ($id) = @_;
@@ -58,7 +59,7 @@ sub plant
 	without_library($id, <<'SQL');
 CREATE FUNCTION bug() RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
-	IF EXISTS (SELECT FROM pg_stat_activity WHERE pid = pg_backend_pid() AND query = 'applying commands') THEN
+	IF to_regclass('public.armed') IS NOT NULL AND EXISTS (SELECT FROM pg_stat_activity WHERE pid = pg_backend_pid() AND query = 'applying commands') THEN
 		RAISE 'planted' USING ERRCODE = '2F000';
 	END IF;
 	RETURN '';
@@ -66,6 +67,15 @@ END$$;
 CREATE STATISTICS bug ON (bug() || key), value FROM paxoskv.kv;
 SQL
 	return $cluster->wait_until_formed;
+}
+
+# ANALYZE invalidates the worker's plans.
+sub arm
+{
+	my (@ids) = @_;
+	$cluster->wait_until_equal;
+	$cluster->query($_, 'CREATE TABLE armed (); ANALYZE paxoskv.kv') for @ids;
+	return;
 }
 
 sub is_everywhere
@@ -76,11 +86,12 @@ sub is_everywhere
 }
 
 $cluster->put(1, 'apple', 'green');
+plant($_) for $cluster->ids;
 $cluster->query(1, q{SELECT paxos_put('fig', 'ripe', 'items')});
 recover(1, qr/55000.*Apply has not stopped on this node/s);
 
 subtest 'one node has stopped' => sub {
-	plant(3);
+	arm(3);
 	$cluster->query(1, q{SELECT paxos_clear('empty')});
 	wait_for_stop(3);
 	recover(3, qr/55000.*Node 1 has not stopped/s);
@@ -89,7 +100,7 @@ subtest 'one node has stopped' => sub {
 };
 
 subtest 'commands that stop every node' => sub {
-	plant($_) for 1, 2;
+	arm(1, 2);
 	my $apply = $cluster->worker_pid(2, 'apply');
 	$cluster->wait_until_equal;
 	my $slot = $cluster->status(1, 'applied_slot');
@@ -112,7 +123,7 @@ subtest 'commands that stop every node' => sub {
 
 	# Node 3 could apply the command when it is back.
 	kill 'STOP', $cluster->worker_pid(3, 'apply');
-	$cluster->query(3, 'DROP STATISTICS bug');
+	$cluster->query(3, 'DROP TABLE armed');
 	$cluster->kill(3);
 	$cluster->wait_for('node 1 to lose node 3', sub { $cluster->query(1, 'SELECT connected FROM paxoskv.nodes WHERE node_id = 3') eq 'f' });
 	recover(1, qr/55000.*Node 3 is not reachable.*force => true/s);
@@ -128,7 +139,7 @@ subtest 'commands that stop every node' => sub {
 	isnt($clients[0]->await($cluster->patience)->{state}, '00000', '... and its client was not told otherwise');
 	is_everywhere(q{SELECT paxos_get('fig', 'items')}, 'ripe', 'the others follow, also the one that was down');
 	is($cluster->agreeing(1), 3, 'all nodes have the same rows');
-	$cluster->query($_, 'DROP STATISTICS bug') for 1, 2;
+	$cluster->query($_, 'DROP STATISTICS bug') for $cluster->ids;
 };
 
 subtest 'all nodes differ' => sub {
@@ -162,6 +173,8 @@ subtest 'two commands that cannot be applied' => sub {
 	$cluster = PaxosKV::Cluster->new(nodes => 1);
 	$cluster->put(1, 'apple', 'green');
 	plant(1);
+	$cluster->put(1, 'after', 'the restart');
+	arm(1);
 	my ($apply, $slot) = ($cluster->worker_pid(1, 'apply'), $cluster->status(1, 'applied_slot'));
 	my @clients = map { $cluster->patient_client(1) } 1, 2;
 	kill 'STOP', $apply;
