@@ -130,9 +130,12 @@ subtest 'commands that stop every node' => sub {
 	$cluster->expect_snapshot(2, 3);
 	$cluster->expect([ 2, 3 ], 'difference', like => qr/was called on another node/);
 	my $result = recover(1, qr/^2\|@{[ $slot + 1 ]}\|command s\d+-\d+, with 1 operation, which failed with: planted\n2\|$slot\|that node's state/, 'force => true');
+	$cluster->query(1, 'DROP TABLE armed');
 	is($cluster->get(1, 'after'), 'it', 'that node serves at once, and later commands are applied');
 	my ($name) = $result =~ /command (s\d+-\d+)/;
 	like($cluster->query(1, "SELECT outcome FROM paxos_outcome('$name')"), qr/^not.applied/, 'the command is known not to be applied');
+	wait_for_service(2);
+	$cluster->query(2, 'DROP TABLE armed');
 	$cluster->start(3);
 	$cluster->wait_for('its snapshot', sub { $cluster->query(3, q{SELECT count(*) FROM paxoskv.kv WHERE key = 'recoveries'}) == 1 });
 	wait_for_service(2, 3);
@@ -183,6 +186,8 @@ subtest 'two commands that cannot be applied' => sub {
 	kill 'CONT', $apply;
 	wait_for_stop(1);
 	recover(1, qr/\A(?:1\|\d+\|command \S+, with 1 operation, which failed with: planted\n?){2}\z/);
+	$cluster->query(1, 'DROP TABLE armed');
+	wait_for_service(1);
 	is($cluster->get(1, 'apple'), 'green', 'one call discards both');
 };
 

@@ -6,7 +6,7 @@ use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Cluster->new(nodes => 3, faults => [3]);
+my $cluster = PaxosKV::Cluster->new(nodes => 3, faults => [3], conf => "max_prepared_transactions = 1\n");
 my $data = $cluster->node(3)->data_dir;
 my $signal = "$data/paxoskv_clone.signal";
 my $saved = PostgreSQL::Test::Utils::tempdir();
@@ -41,9 +41,7 @@ sub is_refused
 	return ok($cluster->status(3, 'role') eq 'outsider' && $last_start =~ /$reason/, "$name is refused");
 }
 
-$cluster->query(2, 'SET paxoskv.replicate_definitions = on;
-	CREATE TABLE replicated.t (id serial PRIMARY KEY); INSERT INTO replicated.t DEFAULT VALUES');
-my $sequence_file = $cluster->query(2, "SELECT pg_relation_filepath('replicated.t_id_seq')");
+$cluster->put(2, 'first', 'x');
 take_copy($cluster, 2, 'old');
 $cluster->wait_until_formed;
 my $slot = $cluster->put(1, 'later', 'x');
@@ -73,16 +71,17 @@ $cluster->expect(3, 'difference', like => qr/Its rows differ/);
 install('diverged');
 is_refused('had diverged', 'a diverged copy');
 
-# The transaction of the adoption reads the sequence, after RESTORING has become durable.
+# The transaction of the adoption writes this table, after RESTORING has become durable.
+run_log([ 'postgres', '--single', '-D', "$saved/good", '-c', 'shared_preload_libraries=', 'postgres' ],
+	'<', \"BEGIN; LOCK paxoskv.log_place IN SHARE MODE; PREPARE TRANSACTION 'gate'\n");
 my $adopting = sub { $cluster->query(3, "SELECT count(*) FROM pg_stat_activity WHERE query = 'adopting a clone'") };
-$cluster->stop(3);
-$cluster->fault(3, "read hold $sequence_file");
 install('good');
 $cluster->wait_for('the adoption', $adopting);
 $cluster->kill(3);
 $cluster->start(3);
 ok($cluster->wait_for('the adoption', $adopting), 'a crash before the commit repeats the adoption');
 $cluster->fault(3, 'write hold pgsql_tmp_log/segment');
+$cluster->query(3, "ROLLBACK PREPARED 'gate'");
 $cluster->wait_for('the commit', sub { !-e $signal });
 $cluster->kill(3);
 $cluster->fault(3);
@@ -91,7 +90,6 @@ $cluster->start(3);
 $cluster->wait_until_formed;
 ok(!-e $signal, 'after a crash just after the commit, the signal file is removed');
 is($cluster->get(3, 'only in the copy'), 'x', '... and the node serves the copy');
-is($cluster->query(3, 'INSERT INTO replicated.t DEFAULT VALUES RETURNING id % 16'), 3, "a sequence uses the node's own share");
 is($cluster->agreeing(3), 3, 'all nodes agree');
 
 done_testing();

@@ -9,8 +9,8 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "wal_level = replica\nmax_wal_senders = 10\n");
-my ($donor, $id) = $cluster->secondaries;
-my $primary = $cluster->primary;
+my $leader = $cluster->wait_for_leader;
+my ($donor, $id) = grep { $_ != $leader } $cluster->ids;
 my $ctl = PaxosKV::Ctl->new($cluster, $donor);
 my $data = $cluster->node($id)->data_dir;
 my $scratch = realpath(PostgreSQL::Test::Utils::tempdir());
@@ -42,7 +42,9 @@ sub set_hba
 
 sub holds { return $cluster->query($donor, 'SELECT count(*) FROM paxoskv.archives'); }
 
-$cluster->as_app('CREATE TABLE t (id serial PRIMARY KEY); INSERT INTO t DEFAULT VALUES');
+sub increment { return $cluster->query($donor, q{SELECT paxos_increment('n')}); }
+
+increment();
 $cluster->query($id, "ALTER SYSTEM SET work_mem = '7MB'");
 
 # ---------------------------------------------------------------- checks
@@ -86,8 +88,8 @@ for my $file (qw(pgsql_tmp_clone/old paxoskv_clone.signal pgsql_tmp_clone/instal
 	like(with_fault("sync EIO $file", sub { clone($id, $data) }), qr/^3 .*not completely installed/s, "a failure at $file");
 }
 like(clone($id, $data, '--start-command', 'false'), qr/^3 .*did not start/s, 'a failure to start');
-$cluster->as_app('INSERT INTO t DEFAULT VALUES');
-$cluster->query($_, 'SELECT paxos_trim()') for $donor, $primary;
+increment();
+$cluster->query($_, 'SELECT paxos_trim()') for $donor, $leader;
 like(clone($id, $data, '--verify'), qr/^0 .*resuming.*comparing/s, 'the next run completes the clone');
 unlike(slurp_file("$data/paxoskv_clone.log"), qr/has loaded the rows/, '... without a snapshot');
 is($cluster->query($id, 'SHOW work_mem'), '7MB', '... with its own configuration');
@@ -116,12 +118,12 @@ $data = $cluster->node(4)->data_dir;
 $cluster->query(4, 'DROP EXTENSION paxoskv CASCADE');
 $cluster->stop(4);
 like(clone(4, $data), qr/^2 .*HOST:PORT/s, 'a new node needs an address');
-$cluster->node(4)->append_conf('postgresql.conf', "paxoskv.node_id = $primary");
+$cluster->node(4)->append_conf('postgresql.conf', "paxoskv.node_id = $leader");
 like(clone(4, $data, $address), qr/^2 .*another server is running/s, '... and an unused ID');
 $cluster->node(4)->append_conf('postgresql.conf', 'paxoskv.node_id = 4');
 my $seeding = with_fault('write hold copying/pg_wal', sub { $ctl->start('clone', $data, $address) });
 $cluster->wait_for('the copy', sub { -e "$data/pgsql_tmp_clone/copying/PG_VERSION" });
-ok(-e "$data/postmaster.pid", 'a new node runs during the copy, so it can echo the primary\'s pulses');
+ok(-e "$data/postmaster.pid", 'a new node runs during the copy');
 PaxosKV::Cluster::write_lines("$scratch/faults", '');
 like(join(' ', PaxosKV::Ctl::finish($seeding)), qr/^0 .*adding node 4/s, '... and is added and cloned');
 $cluster->node(4)->{_pid} = ($cluster->node(4)->pid_file)[0];
@@ -131,17 +133,17 @@ $address = $cluster->new_server($id);
 $cluster->stop($id);
 like(clone($id, $cluster->node($id)->data_dir, $address), qr/^0 (?!.*paxos_move_node).*replacing/s, 'so is a node whose log is lost');
 $cluster->comes_to_show($donor, "SELECT count(*) FROM paxoskv.nodes WHERE state = 'voter'", 4, 'both vote');
-$cluster->query(4, 'SELECT paxos_transfer_primary(4)');
-$cluster->as_app('INSERT INTO t DEFAULT VALUES');
-$cluster->is_same_everywhere('with a clone as the primary');
-like(clone(4, $data), qr/^0 (?!.*failover).*making node \d the primary.*copying/s, 'the running primary hands over and is cloned');
-$cluster->as_app('INSERT INTO t DEFAULT VALUES');
+$cluster->query(4, 'SELECT paxos_transfer_leader(4)');
+increment();
+is($cluster->agreeing(4), 4, 'all nodes agree with a clone as the leader');
+like(clone(4, $data), qr/^0 (?!.*failover).*making node \d the leader.*copying/s, 'the running leader hands over and is cloned');
+increment();
 
 # ---------------------------------------------------------------- too few other copies
 
 $data = $cluster->node($id)->data_dir;
-$cluster->stop($primary);
-$cluster->comes_to_show($donor, "SELECT connected FROM paxoskv.nodes WHERE node_id = $primary", 'f', 'a voter is down');
+$cluster->stop($leader);
+$cluster->comes_to_show($donor, "SELECT connected FROM paxoskv.nodes WHERE node_id = $leader", 'f', 'a voter is down');
 mkdir "$data/$_" for qw(pgsql_tmp_clone pgsql_tmp_clone/installed);
 utime 1, 1, "$data/pgsql_tmp_clone/installed";
 my $refusal = clone($id, $data, '--discard-old');
