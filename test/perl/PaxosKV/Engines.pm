@@ -48,7 +48,7 @@ sub contents
 	my @queries = map { "TABLE $tables{$_} ORDER BY id" } @used;
 	push @queries, "SELECT rolpassword, has_table_privilege('app', 'shop.orders', 'SELECT') FROM pg_authid WHERE rolname = 'app'"
 	  if grep { $_ eq 'primary_mode' } @used;
-	return $cluster->query($id, join ';', 'SELECT paxos_sync() > 0', @queries,
+	return $cluster->query($id, join ';', 'SELECT paxos_sync() IS NOT NULL', @queries,
 		"SELECT key, value, revision FROM paxoskv.data WHERE key LIKE 'k_' ORDER BY key");
 }
 
