@@ -69,6 +69,13 @@ subtest 'the status names who is in the way' => sub {
 	outcome($vacuum);
 };
 
+subtest 'a commit of keys alone holds nothing that apply needs' => sub {
+	my $client = session('SET paxoskv.in_transaction = join', 'BEGIN', 'TABLE paxoskv.kv', "SELECT paxos_put('joined', 'alone')");
+	my $queued = blocked(session(), 'VACUUM FULL paxoskv.kv');
+	$client->send('COMMIT');
+	is(outcome($client) . ' ' . outcome($queued), '00000 00000', 'both COMMIT and VACUUM FULL succeed');
+};
+
 subtest 'a commit in two phases holds nothing that apply needs' => sub {
 	my $client = session('SET paxoskv.in_transaction = join', 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'TABLE paxoskv.kv', 'SAVEPOINT s',
 		'LOCK paxoskv.kv IN ACCESS SHARE MODE', 'INSERT INTO own VALUES (1)', "SELECT paxos_put('joined', 'key')");

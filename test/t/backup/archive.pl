@@ -53,7 +53,8 @@ sub write_rounds { write_round() for 1 .. 1 + $restores / 3; return; }
 
 # ---------------------------------------------------------------- archiving
 
-$old->put(1, 'first', 'in the base backup');
+# A restore of this base backup begins before it has read all of it.
+$old->query(1, q{SELECT paxos_put('first', string_agg(md5(i::text), '')) FROM generate_series(1, 90000) AS i});
 $archiver = $ctl->start('archive', $directory);
 $old->wait_for('the first base backup', sub { files('pxb') == 1 });
 like(join(' ', $ctl->run('archive', $directory)), qr/^2 .*another archiver/s, 'a second archiver is refused');

@@ -21,13 +21,15 @@ like(join('|', $ctl->run('backup', '--verify', $file)), qr/^0\|verified [^\n]*\n
 my $report = prove($file);
 like($report, qr/^0 .*compared by state hash: keys \(100\)/s, 'the keys are compared');
 
-my $release = $cluster->hold_table(1, 'paxoskv.kv');
-my $archiver = $ctl->start('archive', $archive);
+PaxosKV::Cluster::write_lines("$directory/faults", 'sync hold base.tmp');
+my $archiver = do {
+	local @ENV{qw(LD_PRELOAD PAXOSKV_DISK_FAULTS)} = ("$ENV{TESTDIR}/disk_faults.so", "$directory/faults");
+	$ctl->start('archive', $archive);
+};
 $cluster->wait_for('a log file', sub { () = glob "$archive/*.partial" });
 is_deeply([ glob "$archive/*.pxb" ], [], 'the log is archived while the first base backup waits');
 $archiver->{handle}->signal('KILL');
 $archiver->{handle}->finish;
-$release->();
 $archiver = $ctl->start('archive', $archive);
 $cluster->wait_for('the base backup of the restarted archiver', sub { () = glob "$archive/*.pxb" });
 

@@ -82,6 +82,9 @@ all_ok($one, 'SET SESSION AUTHORIZATION caller', 'BEGIN', 'SET LOCAL ROLE app', 
 	'RESET SESSION AUTHORIZATION');
 is($cluster->query(1, 'SELECT count(*) FROM mine WHERE id = 4') . $cluster->get(2, 'mine'), '14', 'a role that ends with the transaction');
 
+all_ok($one, 'BEGIN', 'NOTIFY jobs', q{SELECT paxos_put('notified', '1')});
+is($one->ask('COMMIT')->{state} . $cluster->get(2, 'notified'), '0A000', 'a NOTIFY, which would be lost, fails the COMMIT');
+
 $cluster->query(2, 'CREATE TABLE mine (id int PRIMARY KEY)');
 all_ok($two, 'BEGIN', 'INSERT INTO mine VALUES (1)', q{SELECT paxos_put('mine', '1')});
 my $refused = $two->ask('COMMIT');

@@ -1,5 +1,5 @@
 # ALTER EXTENSION paxoskv UPDATE makes of every earlier version what a fresh install makes, along every path; and a node
-# whose library is newer than its extension works.  upgrade/stopped_upgrade_0_2 has the old library and its data.
+# whose library is newer than its extension works, or waits for the update.  upgrade/stopped_upgrade_0_2 has the old library and its data.
 
 use strict;
 use warnings;
@@ -64,7 +64,7 @@ sub objects { return [ split /\n/, $cluster->query(1, $objects) ]; }
 # Until a node knows whether it is a member its extension stays.
 sub drop_extension
 {
-	$cluster->wait_for('the node to have started', sub { $cluster->status(1, 'role') eq 'unformed' });
+	$cluster->wait_for('the node to have started', sub { $cluster->status(1, 'role') =~ /^(?:unformed|dormant)$/ });
 	$cluster->query(1, 'DROP EXTENSION paxoskv');
 	return;
 }
@@ -135,6 +135,7 @@ for my $version (grep { $_ lt '0.4.0' } @earlier)
 	is($session->ask($columns)->{value}, 22, "the new library serves paxos_status() of $version");
 	$cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
 	is($session->ask($columns)->{value}, 26, '... UPDATE adds columns, also for open sessions');
+	$cluster->wait_for('the node to start', sub { $cluster->status(1, 'role') eq 'unformed' });
 	is($cluster->query(1, 'SET ROLE watcher; SELECT node_id, term IS NULL FROM paxos_status()'), '1|t', '... keeps privileges');
 	is( $cluster->query(
 			1, q{
@@ -148,32 +149,11 @@ for my $version (grep { $_ lt '0.4.0' } @earlier)
 	drop_extension();
 }
 
-# ---------------------------------------------------------------- paxoskv.definitions becomes a view
+# ---------------------------------------------------------------- users' grants
 
-create_extension('0.4.0');
-is( $cluster->query(
-		1, q{
-		CREATE ROLE auditor;
-		GRANT SELECT ON paxoskv.definitions TO auditor WITH GRANT OPTION;
-		GRANT SELECT (slot) ON paxoskv.definitions TO PUBLIC;
-		ALTER EXTENSION paxoskv UPDATE;
-		SELECT has_table_privilege('auditor', 'paxoskv.definitions', 'SELECT WITH GRANT OPTION'),
-			has_column_privilege('public', 'paxoskv.definitions', 'slot', 'SELECT'),
-			has_column_privilege('public', 'paxoskv.definitions', 'sql', 'SELECT')}),
-	't|t|f', 'UPDATE keeps the privileges on paxoskv.definitions');
 my @pg_dump = ('pg_dump', '-d', $cluster->node(1)->connstr('postgres'));
-my ($dump) = run_command(\@pg_dump);
-like($dump, qr/^GRANT SELECT ON TABLE paxoskv\.definitions TO auditor WITH GRANT OPTION;/m, '... and a dump has them');
-like($dump, qr/^GRANT SELECT\(slot\) ON TABLE paxoskv\.definitions TO PUBLIC;/m, '... also those on columns');
-is( $cluster->query(
-		1, q{
-		REVOKE ALL ON paxoskv.definitions FROM auditor, PUBLIC;
-		SELECT has_any_column_privilege('auditor', 'paxoskv.ddl_history', 'SELECT')}),
-	'f', '... and REVOKE leaves none on the table');
-drop_extension();
-
 create_extension('0.3.0');
-$cluster->query(1, 'CREATE ROLE leaver; GRANT EXECUTE ON FUNCTION paxos_sync TO leaver, PUBLIC');
+$cluster->query(1, 'CREATE ROLE auditor; CREATE ROLE leaver; GRANT EXECUTE ON FUNCTION paxos_sync TO leaver, PUBLIC');
 $cluster->query(1, 'GRANT SELECT ON paxoskv.data TO auditor; GRANT EXECUTE ON FUNCTION paxos_get TO auditor; ALTER EXTENSION paxoskv UPDATE');
 command_like(\@pg_dump, qr/^GRANT .*\b$_\b.* TO auditor;/m, "after the update from 0.3.0, a dump has the user's grant on $_") for qw(data paxos_get);
 command_like(\@pg_dump, qr/^GRANT .*\bpaxos_sync\b.* TO PUBLIC;/m, '... and one to PUBLIC');
@@ -181,15 +161,15 @@ is($cluster->answer(1, 'DROP OWNED BY leaver; DROP ROLE leaver')->{state}, '0000
 drop_extension();
 
 create_extension('0.4.0');
-is( $cluster->query(
-		1, q{
-		GRANT SELECT ON paxoskv.definitions TO auditor;
-		CREATE VIEW own_history AS TABLE paxoskv.definitions;
-		ALTER VIEW own_history OWNER TO auditor;
-		ALTER EXTENSION paxoskv UPDATE;
-		SELECT count(*) FROM own_history;
-		DROP VIEW own_history}),
-	0, "an ordinary role's view on paxoskv.definitions works after UPDATE");
+$cluster->query(1, 'CREATE VIEW own_history AS TABLE paxoskv.definitions');
+is($cluster->try(1, 'ALTER EXTENSION paxoskv UPDATE; TABLE own_history')->{state}, '00000', "UPDATE keeps a user's view on the former DDL history");
+$cluster->query(1, 'DROP VIEW own_history');
+drop_extension();
+
+create_extension('0.7.0');
+$cluster->query(1, 'CREATE VIEW own_tables AS TABLE paxoskv.tables');
+is($cluster->try(1, 'ALTER EXTENSION paxoskv UPDATE')->{state}, '2BP01', '... and fails rather than drop a view on a removed object');
+$cluster->query(1, 'DROP VIEW own_tables');
 drop_extension();
 
 # ---------------------------------------------------------------- a newer library, with which the server is started
@@ -198,31 +178,12 @@ my $oldest = $earlier[0];
 create_extension($oldest);
 $cluster->stop(1);
 $cluster->start(1);
-$cluster->put(1, 'apple', 'green');
-is($cluster->get(1, 'apple'), 'green', "with the extension at $oldest the node serves its clients");
-is($cluster->try(1, "SELECT paxos_insert('pear', 1)")->{state}, '42883', '... with what it had');
+$cluster->comes_to_show(1, q{SELECT role, detail ~ 'older than version 0.7.0' FROM paxos_status()}, 'dormant|t', "with the extension at $oldest the node waits");
+$cluster->query(1, q{ALTER EXTENSION paxoskv UPDATE TO '0.7.0'});
+$cluster->wait_for('the node to start', sub { $cluster->try(1, q{SELECT paxos_put('apple', 'green')})->{ok} });
+is($cluster->get(1, 'apple'), 'green', '... and from 0.7.0 on it serves its clients, without a restart');
 $cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
-is($cluster->query(1, "SELECT paxos_get('apple'), paxos_insert('pear', 1)"), 'green|t', '... and after UPDATE also with what is new, without a restart');
+is($cluster->query(1, "SELECT paxos_get('apple'), paxos_insert('pear', 1)"), 'green|t', '... as it does after UPDATE');
 is($cluster->try(1, 'ALTER EXTENSION paxoskv UPDATE')->{state}, '00000', 'a second UPDATE is harmless');
-
-# ---------------------------------------------------------------- pg_dump by a new role, with the grants that 0.4.0 needed
-
-$cluster->wait_for('DDL', sub { $cluster->try(1, "SELECT paxos_define('CREATE TABLE fruit (id int PRIMARY KEY)')")->{ok} });
-$cluster->query(
-	1, q{
-	CREATE ROLE dumper;
-	GRANT USAGE ON SCHEMA paxoskv, replicated TO dumper;
-	GRANT SELECT ON paxoskv.kv, paxoskv.definitions, paxoskv.dumped_definitions, replicated.fruit TO dumper});
-command_like([ @pg_dump, '--role=dumper' ], qr/^\d+\tCREATE TABLE fruit/m, 'SELECT on the view is enough to dump the DDL history');
-$cluster->query(1, 'REVOKE SELECT ON paxoskv.definitions FROM dumper');
-command_fails_like([ @pg_dump, '--role=dumper' ], qr/permission denied for view definitions/, '... and is required');
-is( $cluster->query(
-		1, q{
-		BEGIN;
-		SELECT count(set_config(name, 'view', false)) >= 0 FROM pg_settings WHERE name = 'restrict_nonsystem_relation_kind';
-		SELECT count(*) FROM paxoskv.read_definitions();
-		SELECT coalesce(current_setting('restrict_nonsystem_relation_kind', true), 'view');
-		COMMIT}),
-	"t\n1\nview", "... and pg_dump's ban on views holds afterwards");
 
 done_testing();
