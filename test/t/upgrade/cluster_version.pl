@@ -13,7 +13,7 @@ my $older = "$ENV{TESTDIR}/released/0.4.0/pg";
 plan skip_all => 'the releases were not built: test/upgrade/make-released' if grep { !-x "$_/bin/postgres" } $released, $older;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
-my $versions = q{SELECT key FROM paxoskv.kv WHERE partition = 'paxoskv:cluster' AND key LIKE 'version/%'};
+my $versions = q{SELECT max(key) FROM paxoskv.kv WHERE partition = 'paxoskv:cluster' AND key LIKE 'version/%'};
 my $refusal = qr/runs paxoskv older than the cluster version; upgrade/;
 my $ctl = PaxosKV::Ctl->new($cluster, 1);
 my $old_backup = PostgreSQL::Test::Utils::tempdir() . '/old.pxb';
@@ -37,7 +37,7 @@ sub stays_unraised
 		$cluster->query($leader, q{SELECT paxos_lease(3 * current_setting('paxoskv.election_timeout')::interval)});
 		$cluster->wait_for('the lease to end', sub { $cluster->query($leader, 'SELECT count(*) FROM paxoskv.leases') == 0 });
 	}
-	return is($cluster->query($leader, $versions), '', $name);
+	return is($cluster->query($leader, $versions), 'version/6', $name);
 }
 
 $cluster->put(1, 'apple', 'green');
@@ -99,13 +99,16 @@ $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $older);
 my $old_token = $cluster->query(1, q{SELECT paxos_lock('queue', '1 h')});
 $cluster->query(1, "SELECT paxos_lease_put($old_token, 'leased', '')");
 $cluster->stop($_, 'immediate') for $cluster->ids;
+
+# The lease keeper would raise the version.
+$cluster->node($_)->append_conf('postgresql.conf', "paxoskv.suspend_at = 'paxoskv lease keeper'") for $cluster->ids;
 $cluster->restart_with(undef, $cluster->ids);
 $cluster->query($_, q{ALTER EXTENSION paxoskv UPDATE TO '0.7.0'}) for $cluster->ids;
 $cluster->wait_until_formed;
 my @waiters = map { $cluster->patient_client($_) } 2, 3;
 $waiters[0]->send(q{SELECT paxos_lock('queue')});
 $cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 2, 'a lock of 0.4.0 gets a waiter before the version rises');
-$cluster->query($_, 'ALTER EXTENSION paxoskv UPDATE') for $cluster->ids;
+$cluster->query($_, q{ALTER EXTENSION paxoskv UPDATE; ALTER SYSTEM SET paxoskv.suspend_at = ''; SELECT pg_reload_conf()}) for $cluster->ids;
 $cluster->comes_to_show(1, $versions, 'version/8', 'the version rises after an upgrade with all nodes stopped');
 $waiters[1]->send(q{SELECT paxos_lock('queue')});
 $cluster->comes_to_show(1, q{SELECT count(*), (SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'number/%') FROM paxoskv.locks}, '3|1',

@@ -67,7 +67,7 @@ isnt($cluster->primary, 1, 'an upgraded node replaces a primary of 0.7.0 that ha
 
 switch_over(1, 'the old node becomes the primary again');
 upgrade(1);
-$cluster->is_everywhere($versions, 'version/7', 'the cluster version stays until the extension is updated');
+$cluster->is_everywhere($versions, 'version/6', 'the cluster version stays until the extension is updated');
 $cluster->change('ALTER EXTENSION paxoskv UPDATE');
 $cluster->comes_to_show($_, $versions, 'version/8', "it then rises on node $_") for $cluster->ids;
 $workload->stop_and_check;

@@ -57,6 +57,7 @@ is( $cluster->try($first, q{
 my $other_problems = q{SELECT string_agg(problem, ' ') FROM paxos_health() WHERE "check" <> 'workers'};
 $cluster->comes_to_show($_, $other_problems, '', "node $_ hears both versions, and reports no difference between them") for $first, $others[0];
 
+$cluster->expect_snapshot($first, $others[0]);
 $cluster->query($_, 'SELECT paxos_resync()') for $first, $others[0];
 is($cluster->agreeing($first), 3, 'the nodes agree after a snapshot for each version');
 
