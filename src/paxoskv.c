@@ -13,12 +13,12 @@
 
 #include "pg_compat.h"
 #include "hooks.h"
+#include "physical/events.h"
 #include "serving/guard/login_guard.h"
 #include "serving/health/readiness.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
 #include "store/configuration/trial.h"
-#include "store/engine/engine.h"
 #include "store/shared/restart.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
@@ -47,7 +47,7 @@ void _PG_init(void)
 		hooks_request_shmem();
 		return;
 	}
-	if (IsBinaryUpgrade || !engines_choose())
+	if (IsBinaryUpgrade || physical_stays_inactive())
 		return;
 	paxoskv_settings_check();
 	/* Physical mode has more reasons to restart, and prepares for them itself. */

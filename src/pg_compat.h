@@ -139,35 +139,14 @@ static inline const char *compat_end_of_connection(void)
 /* 16 tells apart what indexes a moved row needs entries in; 18 counts a scan's work. */
 #if PG_VERSION_NUM >= 160000
 #define CompatUpdateIndexes TU_UpdateIndexes
-#define COMPAT_ALL_INDEXES TU_All
-#define COMPAT_NO_INDEXES TU_None
 #define compat_update_all_indexes(update) ((update) == TU_All)
-#define compat_update_index_tuples(result, slot, executor, update)                                           \
-	((update) != TU_None ? ExecInsertIndexTuples(result, slot, executor, false, false, NULL, NIL,            \
-												 (update) == TU_Summarizing)                                 \
-						 : NIL)
 #define compat_insert_index_tuples(result, slot, executor, update)                                           \
 	ExecInsertIndexTuples(result, slot, executor, update, false, NULL, NIL, false)
-#define compat_index_tuples_unchecked(result, slot, executor, update)                                        \
-	((update) != TU_None                                                                                     \
-		 ? ExecInsertIndexTuples(result, slot, executor, false, true, NULL, NIL, (update) == TU_Summarizing) \
-		 : NIL)
 #else
-#define compat_update_index_tuples(result, slot, executor, update)                                           \
-	((update) ? ExecInsertIndexTuples(result, slot, executor, false, false, NULL, NIL) : NIL)
-#define compat_index_tuples_unchecked(result, slot, executor, update)                                        \
-	((update) ? ExecInsertIndexTuples(result, slot, executor, false, true, NULL, NIL) : NIL)
 #define CompatUpdateIndexes bool
-#define COMPAT_ALL_INDEXES true
-#define COMPAT_NO_INDEXES false
 #define compat_update_all_indexes(update) (update)
 #define compat_insert_index_tuples(result, slot, executor, update)                                           \
 	ExecInsertIndexTuples(result, slot, executor, update, false, NULL, NIL)
-#endif
-#if PG_VERSION_NUM >= 170000
-#define compat_index_insert_cleanup(index, info) index_insert_cleanup(index, info)
-#else
-#define compat_index_insert_cleanup(index, info) ((void) (index), (void) (info))
 #endif
 #if PG_VERSION_NUM >= 180000
 #define compat_index_beginscan(table, index, snapshot, n_keys)                                               \
@@ -177,35 +156,11 @@ static inline const char *compat_end_of_connection(void)
 	index_beginscan(table, index, snapshot, n_keys, 0)
 #endif
 
-/* Builds an index from an analyzed statement, without checking privileges. */
-#if PG_VERSION_NUM >= 160000
-#define compat_define_index(table, statement)                                                                \
-	DefineIndex(table, statement, InvalidOid, InvalidOid, InvalidOid, -1, false, false, true, false, true)
-#else
-#define compat_define_index(table, statement)                                                                \
-	DefineIndex(table, statement, InvalidOid, InvalidOid, InvalidOid, false, false, true, false, true)
-#endif
-
 /* Whether this transaction holds just that lock. */
 #if PG_VERSION_NUM >= 170000
 #define compat_lock_is_held(tag, mode) LockHeldByMe(tag, mode, false)
 #else
 #define compat_lock_is_held(tag, mode) LockHeldByMe(tag, mode)
-#endif
-
-/* The index of a table's primary key, unless that is deferrable. */
-#if PG_VERSION_NUM >= 180000
-#define compat_primary_key(relation) RelationGetPrimaryKeyIndex(relation, false)
-#else
-#define compat_primary_key(relation) RelationGetPrimaryKeyIndex(relation)
-#endif
-
-/* From 18 on, a NOT NULL constraint can be NOT VALID, and old rows can then have nulls. */
-#if PG_VERSION_NUM >= 180000
-#define compat_has_no_nulls(columns, i)                                                                      \
-	(TupleDescCompactAttr(columns, i)->attnullability == ATTNULLABLE_VALID)
-#else
-#define compat_has_no_nulls(columns, i) (TupleDescAttr(columns, i)->attnotnull)
 #endif
 
 /* Whether a function is pg_logical_emit_message(), which has one more parameter from 17 on. */
@@ -276,16 +231,6 @@ static inline bool compat_in_transaction_block(void)
 #define compat_is_transaction_timeout(sqlstate) false
 #endif
 
-/* Whether a command of ALTER TABLE is SET EXPRESSION, which 17 has brought. */
-#if PG_VERSION_NUM >= 170000
-#define compat_sets_expression(subtype) ((subtype) == AT_SetExpression)
-#else
-#define compat_sets_expression(subtype) ((void) (subtype), false)
-#endif
-
-/* Whether a domain's NOT NULL has a row in pg_constraint, as it has from 17 on. */
-#define COMPAT_DOMAIN_NOT_NULL_IS_CONSTRAINT (PG_VERSION_NUM >= 170000)
-
 /* Which table PgStat_TableStatus is of. */
 #if PG_VERSION_NUM >= 160000
 #define compat_table_id id
@@ -330,13 +275,6 @@ static inline bool compat_in_transaction_block(void)
 #define compat_handle_startup_interrupts HandleStartupProcInterrupts
 #endif
 
-/* Whether a PGPROC is that of a client's session.  Before 18 this includes autovacuum workers. */
-#if PG_VERSION_NUM >= 180000
-#define compat_is_client_backend(proc) ((proc)->isRegularBackend)
-#else
-#define compat_is_client_backend(proc) (!(proc)->isBackgroundWorker)
-#endif
-
 /* The last parameter of ExecutorRun(), which 18 no longer has. */
 #if PG_VERSION_NUM >= 180000
 #define COMPAT_EXECUTE_ONCE_PARAMETER
@@ -363,24 +301,6 @@ static inline bool compat_in_transaction_block(void)
 #define compat_set_authenticated_identity(port, identity, method) ((port)->authn_id = (identity))
 #endif
 
-/* Rebuilds a table's indexes, but not that of its TOAST table, without checking constraints. */
-static inline void compat_reindex_table(Oid table)
-{
-	ReindexParams params = {0};
-
-#if PG_VERSION_NUM >= 170000
-	(void) reindex_relation(NULL, table, 0, &params);
-#else
-	(void) reindex_relation(table, 0, &params);
-#endif
-}
-
-/* These are new in PostgreSQL 18. */
-#if PG_VERSION_NUM < 180000
-#define FastPathLockSlotsPerBackend() FP_LOCK_SLOTS_PER_BACKEND
-#define F_PG_GET_SEQUENCE_DATA InvalidOid
-#endif
-
 #if PG_VERSION_NUM >= 170000
 #define compat_local_transaction_id(process) ((process)->vxid.lxid)
 #define compat_own_virtual_transaction(lxid) ((VirtualTransactionId){MyProcNumber, lxid})
@@ -399,33 +319,8 @@ static inline void compat_reindex_table(Oid table)
 #define compat_function_aclcheck(function, role, mode) pg_proc_aclcheck(function, role, mode)
 #endif
 
-#if PG_VERSION_NUM >= 160000
-#define compat_make_range(type, lower, upper) make_range(type, lower, upper, false, NULL)
-#else
-#define compat_make_range(type, lower, upper) make_range(type, lower, upper, false)
-#endif
-
-#if PG_VERSION_NUM < 160000
-#define RelFileLocator RelFileNode
-#define rd_newRelfilelocatorSubid rd_newRelfilenodeSubid
-#endif
-
 #if PG_VERSION_NUM < 170000
 #define TransamVariables ShmemVariableCache
-#endif
-
-/* The owner that smgropen() takes for a permanent relation. */
-#if PG_VERSION_NUM >= 170000
-#define COMPAT_NOT_TEMPORARY INVALID_PROC_NUMBER
-#else
-#define COMPAT_NOT_TEMPORARY InvalidBackendId
-#endif
-
-/* The options of a GrantRoleStmt, as DefElems.  Version 15 has only a flag for ADMIN. */
-#if PG_VERSION_NUM >= 160000
-#define compat_membership_options(grant) ((grant)->opt)
-#else
-#define compat_membership_options(grant) NIL
 #endif
 
 /* The parameters of walrcv_connect_fn between the connection string and the application's name. */

@@ -15,9 +15,9 @@ SECTIONS
 		*(.text.session_await_request* .text.session_retire_mark* .text.follow_reload* .text.wait_for_request*)
 		*(.text.replies_discard_input* .text.replies_wait_for_client*)
 		/* Statements */
-		*(.text.on_executor_* .text.start_executor* .text.run_executor* .text.executor_run* .text.end_statement* .text.finish)
-		*(.text.on_object_access* .text.on_utility* .text.run_utility* .text.call_engines* .text.call_next*)
-		*(.text.late_errors_resume* .text.client_commands_applied* .text.engines_check_use* .text.protect_check_reads*)
+		*(.text.on_executor_* .text.start_executor* .text.finish)
+		*(.text.on_object_access* .text.on_utility* .text.run_utility* .text.call_next*)
+		*(.text.late_errors_resume* .text.client_commands_applied* .text.engines_check_* .text.protect_check_reads*)
 		*(.text.plain_reads_* .text.protect_check_plan* .text.protect_check_utility* .text.protect_check_local_utility*)
 		*(.text.protect_check_replication* .text.protect_keeps_state* .text.protect_is_protected*)
 		*(.text.protect_needs_row_security* .text.protect_replication_change* .text.protect_*_waiver* .text.is_closed_by_removal*)

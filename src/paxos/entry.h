@@ -30,7 +30,7 @@
 #define ENTRY_FEATURE_STEPS 32u    /* a transaction of the primary (command/steps.h) */
 #define ENTRY_FEATURE_SHARDS 64u   /* operations of shards (command/shards.h) */
 #define ENTRY_FEATURE_SHARING 128u /* its reads pass the intents that only read their keys (N4) */
-/* It raises the cluster's version.  This stops a node of 0.5.0, which would not notice otherwise; 0.9.0 need not set it. */
+/* It raises the cluster's version.  Only releases up to 0.7.0 set this. */
 #define ENTRY_FEATURE_VERSION 256u
 #define ENTRY_FEATURES_KNOWN                                                                                 \
 	(ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2 | ENTRY_FEATURE_STEPS | ENTRY_FEATURE_SHARDS |            \

@@ -1,7 +1,8 @@
 /*
  * access.c - decides from the test logins whether the others could follow a node, and whether the primary has to be replaced.
- *
- * A node of release 0.6.0 takes no part in the tests, and counts as able to follow and to be followed.
+  *
+ * A node that takes no part in the tests counts as able to follow and to be followed.
+
  */
 #include "postgres.h"
 

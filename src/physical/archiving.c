@@ -31,6 +31,7 @@
 #include "physical/disk_space.h"
 #include "physical/tunnel.h"
 #include "store/shared/clock.h"
+#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
@@ -302,8 +303,8 @@ static bool fetch(XLogSegNo segment, const char *name)
 		supplied_ms = clock_ms();
 	else if (has_waited_in_vain(supplied_ms))
 		result = JOB_FAILED;
-	physical_set_trouble(result == JOB_PENDING ? psprintf("No running node has supplied segment %s.", name)
-											   : "");
+	primary_set_trouble(result == JOB_PENDING ? psprintf("No running node has supplied segment %s.", name)
+											  : "");
 	if (result == JOB_DONE && durable_rename(FETCHED_FILE, psprintf(XLOGDIR "/%s", name), LOG) == 0)
 	{
 		(void) clear_padding(name, segment);

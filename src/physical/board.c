@@ -15,9 +15,6 @@
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
-StaticAssertDecl(CONTROL_BYTES_MAX <= CONTROLLER_BYTES_MAX,
-				 "the consensus worker must have room for the state");
-
 #define RESTART_PATIENCE_MS (60 * 1000)
 
 PhysicalBoard *physical_board = NULL;
@@ -83,7 +80,6 @@ void physical_board_attach(void)
 	primary_board->view.term = 1;
 	primary_board->view.timeout_ms = (uint32) paxoskv_primary_timeout;
 	pg_atomic_write_u64(&primary_board->term, 1);
-	pg_atomic_write_u32(&primary_board->is_loaded, 1);
 	/* U22: a ticket in the WAL has no room for its term, so each primary issues its own range of them. */
 	pg_atomic_write_u64(&primary_board->tickets, random_number() >> 20);
 }
@@ -147,50 +143,10 @@ bool physical_is_current(const struct control *control)
 								 physical_board->life);
 }
 
-/* A cluster that has formed with this release may not have raised its version yet. */
-bool physical_is_being_upgraded(void)
-{
-	const struct paxos_config *config = &physical_board->control.config;
-	bool had_older_member = false;
-
-	if (shmem_cluster_version() >= 7)
-		return false;
-	LWLockAcquire(primary_board->lock, LW_SHARED);
-	for (uint32 i = 0; i < config->n_members; i++)
-		had_older_member |= version_in_features(config->members[i].features) < 7;
-	LWLockRelease(primary_board->lock);
-	return had_older_member;
-}
-
 /* The round polls too, so this needs no lock. */
 void physical_wake_round(void)
 {
 	shmem_wake_proc(*(volatile int *) &physical_board->freshness.runner);
-}
-
-void physical_set_trouble(const char *sentence)
-{
-	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
-	strlcpy(physical_board->trouble, sentence, sizeof(physical_board->trouble));
-	LWLockRelease(primary_board->lock);
-}
-
-char *physical_read_trouble(void)
-{
-	char *sentence;
-
-	LWLockAcquire(primary_board->lock, LW_SHARED);
-	sentence = pstrdup(physical_board->trouble);
-	LWLockRelease(primary_board->lock);
-	return sentence;
-}
-
-uint32 board_read_term(uint64 *term)
-{
-	const struct control *control = physical_read_control();
-
-	*term = control->term;
-	return control->is_established ? control->primary_id : 0;
 }
 
 /* ---------------------------------------------------------------- folding */
@@ -227,7 +183,7 @@ bool board_decode(const uint8 *bytes, uint32 length, uint64 *slot, struct paxos_
 	return true;
 }
 
-uint32 board_encode(uint8 bytes[CONTROLLER_BYTES_MAX])
+uint32 board_encode(uint8 bytes[CONTROL_BYTES_MAX])
 {
 	return control_encode(&folded, bytes);
 }
@@ -308,11 +264,15 @@ uint64 board_publish(uint64 first_slot)
 	{
 		LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
 		if (folded.slot >= physical_board->control.slot)
+		{
 			physical_board->control = folded;
+			primary_board->latest_term = folded.term;
+			primary_board->latest_primary_id = folded.is_established ? folded.primary_id : 0;
+		}
 		physical_board->first_slot = first_slot;
 		LWLockRelease(primary_board->lock);
 		has_changed = false;
-		primary_wake(TERM_KEEPER);
+		primary_wake_steward();
 	}
 	if (folded.slot > pg_atomic_read_u64(&physical_board->folded_slot))
 	{
@@ -348,7 +308,7 @@ void board_command_is_done(void)
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
 	physical_board->is_posted[proposed] = false;
 	LWLockRelease(primary_board->lock);
-	primary_wake(TERM_KEEPER);
+	primary_wake_steward();
 }
 
 /* ---------------------------------------------------------------- membership */

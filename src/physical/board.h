@@ -50,8 +50,8 @@
 #include "port/atomics.h"
 #include "storage/spin.h"
 
+#include "libs/command/members.h"
 #include "physical/rules/steward.h"
-#include "store/engine/controller.h"
 
 /* Each holds one command until that has been folded. */
 typedef enum Mailbox
@@ -143,7 +143,6 @@ typedef struct PhysicalBoard
 	struct control_command commands[MAILBOXES];
 	uint64 wanted_epoch; /* the configuration to which wanted_voters refers */
 	uint32 wanted_voters;
-	char trouble[256]; /* why this node does not stream, as a sentence */
 
 	/* Written by the steward. */
 	pg_atomic_uint32 has_steward_run;
@@ -197,8 +196,6 @@ extern uint32 physical_live_places(const struct control *control);
 /* U1: whether this life's first report has come back through the log.  Until then, the control state may be an old one. */
 extern bool physical_is_current(const struct control *control);
 
-/* X7: whether a member may still run version 0.6.0.  This can be deleted in 0.9.0. */
-extern bool physical_is_being_upgraded(void);
 /* Wakes the backend that is running a round of freshness.c, if there is one. */
 extern void physical_wake_round(void);
 
@@ -207,22 +204,29 @@ static inline bool wait_is_of_class(uint32 wait_event, uint32 class)
 	return wait_event >> 24 == class >> 24;
 }
 
-extern void physical_set_trouble(const char *sentence);
-/* Returns a palloc'd copy. */
-extern char *physical_read_trouble(void);
+/* ---- For the consensus worker (control_host.c).  The first two replace the folded state. */
 
-/* See Controller. */
 extern void board_begin(const struct paxos_config *config);
+/* Returns false if the bytes are no state.  Otherwise it is as of *slot, in *config. */
 extern bool board_decode(const uint8 *bytes, uint32 length, uint64 *slot, struct paxos_config *config);
-extern uint32 board_encode(uint8 bytes[CONTROLLER_BYTES_MAX]);
+extern uint32 board_encode(uint8 bytes[CONTROL_BYTES_MAX]);
 extern void board_fold(uint64 slot, const struct paxos_entry *entry);
+/* Shows the state to other processes.  Returns the last slot whose rows every future primary will have (U25). */
 extern uint64 board_publish(uint64 first_slot);
+
+/* Commands go one at a time.  They bypass the queue and admission, so that no client and no failure of apply can hold them up. */
 extern bool board_next_command(struct operation *operation);
+/* That command has been folded, and the result published. */
 extern void board_command_is_done(void);
+
+/* U11: names the primary, and counts a node as caught up only if its WAL is too. */
 extern void board_adjust_plan(struct plan_view *view);
+/* Whether the WAL voters are those of that configuration.  If not, the primary goes on to change them. */
 extern bool board_permits(const struct paxos_config *next);
+
+/* D3, D6: the last slot that was ever folded from the log with that ID, as noted outside its directory.  Call it before any fold. */
 extern uint64 board_folded_slot(const struct paxos_id *store_id);
+/* U29: whether the operator has ordered a new cluster for data that may have the keys of an earlier one. */
 extern bool board_has_earlier_keys(void);
-extern uint32 board_read_term(uint64 *term);
 
 #endif /* PAXOSKV_PHYSICAL_BOARD_H */

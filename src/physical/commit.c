@@ -29,7 +29,6 @@
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
 
-#include "base/bytes.h"
 #include "pg_compat.h"
 #include "physical/board.h"
 #include "physical/commit.h"
@@ -49,14 +48,6 @@
 #include "store/shared/tickets.h"
 #include "store/shared/workers.h"
 
-/*
- * The data of an XLOG_NOOP record, which a server without the extension ignores: 'K', the kind, the ticket, and the low bits of a number.
- * With its header, the record takes 40 bytes.
- */
-#define TICKET_BYTES 14
-#define TICKET_MAGIC 'K'
-#define TICKET_COMMIT 'c' /* the session has made that many commits, if the record's transaction commits */
-#define TICKET_MARK 'm'
 #define TIMEOUT_RETRY_MS 100
 
 static struct
@@ -237,63 +228,6 @@ static void lower_shield(bool drops_cancel)
 		QueryCancelPending = false;
 }
 
-/* ---------------------------------------------------------------- tickets */
-
-static XLogRecPtr log_ticket(char kind, uint64 number)
-{
-	uint8 data[TICKET_BYTES] = {TICKET_MAGIC, (uint8) kind};
-
-	put_u64(data + 2, session_status.ticket);
-	put_u32(data + 10, (uint32) number);
-	XLogBeginInsert();
-	XLogRegisterData((char *) data, sizeof(data));
-	return XLogInsert(RM_XLOG_ID, XLOG_NOOP);
-}
-
-/* Nothing has happened yet, so this wait needs no shield. */
-void physical_await_quorum(uint64 end)
-{
-	uint64 deadline = request_deadline();
-
-	XLogFlush(end);
-	while (senders_quorum_lsn() < end)
-	{
-		if (request_time_left(deadline) == 0)
-			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-							errmsg("an internal command that must precede this statement timed out"),
-							errdetail("Nothing was changed."), errhint("Retry the transaction.")));
-		term_sleep(1);
-	}
-}
-
-void physical_mark(uint64 mark)
-{
-	physical_await_quorum(log_ticket(TICKET_MARK, mark));
-}
-
-static void (*next_xlog_redo)(XLogReaderState *record);
-
-static void redo_xlog(XLogReaderState *record)
-{
-	const uint8 *data = (const uint8 *) XLogRecGetData(record);
-	uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
-
-	next_xlog_redo(record);
-	if (kind != XLOG_NOOP || XLogRecGetDataLen(record) != TICKET_BYTES || data[0] != TICKET_MAGIC)
-		return;
-	if (data[1] == TICKET_MARK)
-		ticket_note_mark(get_u64(data + 2), get_u32(data + 10));
-	else
-		ticket_note_attempt(get_u64(data + 2), get_u32(data + 10), XLogRecGetXid(record));
-}
-
-/* A resource manager of our own would make the WAL unreadable for a server without the extension. */
-void physical_wrap_redo(void)
-{
-	next_xlog_redo = RmgrTable[RM_XLOG_ID].rm_redo;
-	RmgrTable[RM_XLOG_ID].rm_redo = redo_xlog;
-}
-
 /* ---------------------------------------------------------------- transactions */
 
 /* An exiting backend only drops its temporary objects. */
@@ -365,7 +299,7 @@ void physical_begin_commit(XactEvent event)
 		session_count_commit();
 		has_counted = true;
 		if (session_status.ticket != 0)
-			(void) log_ticket(TICKET_COMMIT, session_status.commits);
+			ticket_log_commit(session_status.ticket, session_status.commits);
 	}
 	raise_shield(event == XACT_EVENT_PRE_PREPARE || XactLastRecEnd != InvalidXLogRecPtr);
 }

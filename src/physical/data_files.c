@@ -193,15 +193,13 @@ void data_files_unstage(const char *from, const char *to)
 
 /* ---------------------------------------------------------------- replay */
 
-static void (*next_redo)(XLogReaderState *record);
-
 /*
  * U33: a primary creates and fills a relation's files before it flushes their WAL.  After a crash, the next primary can give the same number
  * to another relation, and replay would adopt those files with their rows.  The first record of a relation creates its main fork, or the
  * initialization fork if it is unlogged, and later records supply all of its contents.  So it is safe to start afresh even if this server
  * has replayed them before.
  */
-static void redo_storage(XLogReaderState *record)
+void data_files_redo(XLogReaderState *record, RedoFunction next)
 {
 	const xl_smgr_create *create = (const xl_smgr_create *) XLogRecGetData(record);
 
@@ -216,13 +214,7 @@ static void redo_storage(XLogReaderState *record)
 		if (has_files)
 			smgrdounlinkall(&relation, 1, true);
 	}
-	next_redo(record);
-}
-
-void data_files_wrap_redo(void)
-{
-	next_redo = RmgrTable[RM_SMGR_ID].rm_redo;
-	RmgrTable[RM_SMGR_ID].rm_redo = redo_storage;
+	next(record);
 }
 
 static void (*next_startup)(void);

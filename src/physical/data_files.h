@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
+#include "physical/redo.h"
 
 #include "physical/node_file.h"
 
@@ -44,9 +45,10 @@ extern void data_files_remove(const char *directory);
 /* Likewise, but moves them out of a stage, and with all files of a database's directory, because extensions keep some there. */
 extern void data_files_unstage(const char *from, const char *to);
 
-/* In the postmaster: makes replay start each new relation with empty files. */
-extern void data_files_wrap_redo(void);
 /* Likewise, also for a restore: keeps recovery from skipping the record of a prepared transaction. */
 extern void data_files_guard_prepared(void);
+
+/* See redo.c. */
+extern void data_files_redo(XLogReaderState *record, RedoFunction next);
 
 #endif /* PAXOSKV_PHYSICAL_DATA_FILES_H */

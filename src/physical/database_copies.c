@@ -20,8 +20,6 @@
 #include "physical/local_wal.h"
 #include "physical/rejoin.h"
 
-static void (*next_database_redo)(XLogReaderState *record);
-static void (*next_xlog_redo)(XLogReaderState *record);
 /* The end of the last copy that no restartpoint has passed, or 0. */
 static XLogRecPtr copied_lsn = InvalidXLogRecPtr;
 
@@ -32,7 +30,7 @@ static XLogRecPtr copied_lsn = InvalidXLogRecPtr;
  * It must not do so after a crash, because all nodes could then come to the same verdict.  Nor does it need to: thanks to the restartpoint
  * below, crash recovery repeats only copies whose source is unchanged, or which were aborted.
  */
-static void redo_database(XLogReaderState *record)
+void database_copies_redo(XLogReaderState *record, RedoFunction next)
 {
 	bool is_copy = (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_DBASE_CREATE_FILE_COPY;
 
@@ -44,17 +42,17 @@ static void redo_database(XLogReaderState *record)
 				 errmsg("paxoskv cannot replay the copy of a database, because its source may have changed"),
 				 errdetail("The node will clone the primary.")));
 	}
-	next_database_redo(record);
+	next(record);
 	if (is_copy)
 		copied_lsn = record->EndRecPtr;
 }
 
 /* A copy commits only after this checkpoint, and nobody can change its source until then. */
-static void redo_checkpoint(XLogReaderState *record)
+void database_copies_redo_checkpoint(XLogReaderState *record, RedoFunction next)
 {
 	uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
 
-	next_xlog_redo(record);
+	next(record);
 	if (copied_lsn == InvalidXLogRecPtr ||
 		(kind != XLOG_CHECKPOINT_ONLINE && kind != XLOG_CHECKPOINT_SHUTDOWN) ||
 		((const CheckPoint *) XLogRecGetData(record))->redo < copied_lsn)
@@ -63,14 +61,6 @@ static void redo_checkpoint(XLogReaderState *record)
 	/* A server that is not consistent yet may have skipped the restartpoint. */
 	if (local_wal_control_file()->checkPointCopy.redo >= copied_lsn)
 		copied_lsn = InvalidXLogRecPtr;
-}
-
-void database_copies_wrap_redo(void)
-{
-	next_database_redo = RmgrTable[RM_DBASE_ID].rm_redo;
-	RmgrTable[RM_DBASE_ID].rm_redo = redo_database;
-	next_xlog_redo = RmgrTable[RM_XLOG_ID].rm_redo;
-	RmgrTable[RM_XLOG_ID].rm_redo = redo_checkpoint;
 }
 
 /* ---------------------------------------------------------------- on the primary */

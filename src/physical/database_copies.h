@@ -7,10 +7,13 @@
 #include "postgres.h"
 
 #include "nodes/plannodes.h"
+#include "physical/redo.h"
 
-/* In the postmaster. */
-extern void database_copies_wrap_redo(void);
 /* For CREATE DATABASE.  Returns the statement, or a copy that logs the data if another node is rejoining. */
 extern PlannedStmt *database_copies_choose_strategy(PlannedStmt *statement);
+
+/* See redo.c. */
+extern void database_copies_redo(XLogReaderState *record, RedoFunction next);
+extern void database_copies_redo_checkpoint(XLogReaderState *record, RedoFunction next);
 
 #endif /* PAXOSKV_PHYSICAL_DATABASE_COPIES_H */

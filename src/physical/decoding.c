@@ -86,14 +86,12 @@ static bool await(Link *link)
 		int events =
 			WaitLatchOrSocket(MyLatch, link->awaited | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
 							  link->socket, POLL_MS, WAIT_EVENT_LIBPQWALRECEIVER_RECEIVE);
-		uint64 term;
 
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		if ((events & link->awaited) != 0)
 			return true;
-		(void) board_read_term(&term);
-		if (term != link->term)
+		if (primary_read_latest_view().term != link->term)
 			return link_fail(link, "The primary has changed.");
 	}
 }

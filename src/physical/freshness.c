@@ -162,19 +162,11 @@ static pg_noinline bool lead_round(uint64 round, uint64 deadline)
 
 /* ---------------------------------------------------------------- sharing rounds */
 
-/* The primary of version 0.6.0 would answer with too early a position. */
-bool freshness_is_possible(void)
-{
-	return !RecoveryInProgress() || !physical_is_being_upgraded();
-}
-
 bool freshness_await(uint64 deadline, uint64 *slot)
 {
 	uint64 needed = 0;
 	bool has_passed;
 
-	if (!freshness_is_possible())
-		return false;
 	do
 	{
 		uint32 seen = pg_atomic_read_u32(&board->ends);
@@ -252,8 +244,7 @@ void freshness_measure(void)
 	/* A primary that loses its majority goes on serving within the bound. */
 	if (primary_active_term() != 0)
 		note_current(now_ms);
-	if (!RecoveryInProgress() || !*(volatile bool *) &board->is_wanted || pong.ping < ping ||
-		physical_is_being_upgraded())
+	if (!RecoveryInProgress() || !*(volatile bool *) &board->is_wanted || pong.ping < ping)
 		return;
 	if (ping != 0 && pong.term == current_term())
 		samples[n_taken++ % SAMPLES_MAX].lsn = pong.lsn;
@@ -281,5 +272,5 @@ bool freshness_is_within_bound(void)
 	SpinLockRelease(&board->mutex);
 	if (current_ms != 0 && boot_clock_ms() <= current_ms + (uint64) paxoskv_max_standby_lag)
 		return true;
-	return freshness_is_possible() ? freshness_await(deadline, &slot) : receiver_catch_up(deadline);
+	return freshness_await(deadline, &slot);
 }

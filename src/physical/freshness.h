@@ -13,8 +13,6 @@
 extern bool freshness_await(uint64 deadline, uint64 *slot);
 /* Likewise, until the store's tables have that slot.  Only for the store's database. */
 extern bool freshness_await_keys(uint64 deadline, uint64 slot);
-/* If not, those two fail at once. */
-extern bool freshness_is_possible(void);
 /* Whether this node has all commits that are older than paxoskv.max_standby_lag.  This can wait for a second. */
 extern bool freshness_is_within_bound(void);
 

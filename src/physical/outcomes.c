@@ -51,7 +51,7 @@ static void secure_transaction_id(void)
 {
 	XLogBeginInsert();
 	XLogRegisterData("", 1);
-	physical_await_quorum(XLogInsert(RM_XLOG_ID, XLOG_NOOP));
+	term_await_quorum(XLogInsert(RM_XLOG_ID, XLOG_NOOP));
 }
 
 /* Just after a promotion, apply may have yet to start or to catch up. */

@@ -10,7 +10,7 @@
 
 /* Just before a transaction that has written commits or prepares.  Raises an error if it must not. */
 extern void outcomes_register(const char *id);
-/* See TableEngine.final_outcome. */
+/* See client_final_outcome. */
 extern ClientOutcome outcomes_find(const char *id, uint32 length, bool waits);
 
 #endif /* PAXOSKV_PHYSICAL_OUTCOMES_H */

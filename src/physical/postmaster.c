@@ -425,16 +425,14 @@ static void create_file(const char *path)
 	(void) close(file);
 }
 
-static void (*next_redo)(XLogReaderState *record);
-
 /* PostgreSQL would pause if the WAL asks for higher settings, and that would look like the recovery's target.  A restart raises them. */
-static void redo_while_restoring(XLogReaderState *record)
+void postmaster_redo_restored(XLogReaderState *record, RedoFunction next)
 {
 	bool changes_settings = (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_PARAMETER_CHANGE;
 	bool is_hot = EnableHotStandby;
 
 	EnableHotStandby = is_hot && !changes_settings;
-	next_redo(record);
+	next(record);
 	EnableHotStandby = is_hot;
 	if (is_hot && changes_settings && postmaster_lacks_resources())
 		ereport(FATAL,
@@ -466,8 +464,6 @@ bool postmaster_runs_restored_data(void)
 	(void) raise_resources(false);
 	restart_save_command_line();
 	prepare_restarts();
-	next_redo = RmgrTable[RM_XLOG_ID].rm_redo;
-	RmgrTable[RM_XLOG_ID].rm_redo = redo_while_restoring;
 	data_files_guard_prepared();
 	ereport(LOG, (errmsg("paxoskv is inactive, because this server was restored from a backup"),
 				  errdetail("The server accepts only local connections, and archives no WAL."),

@@ -6,6 +6,8 @@
 
 #include "postgres.h"
 
+#include "physical/redo.h"
+
 #include "pg_compat.h"
 
 /* U39: why this run of the server does not begin its recovery. */
@@ -42,5 +44,8 @@ extern bool postmaster_lacks_resources(void);
 extern bool postmaster_has_stale_settings(void);
 /* SIGINT requests a fast shutdown first, and SIGQUIT an immediate one.  If the server is being stopped anyway, it stays down. */
 pg_noreturn extern void postmaster_restart(int signal_number);
+
+/* See redo.c. */
+extern void postmaster_redo_restored(XLogReaderState *record, RedoFunction next);
 
 #endif /* PAXOSKV_PHYSICAL_POSTMASTER_H */

@@ -72,9 +72,7 @@ static const char *explain_failure(bool is_fresh)
 {
 	if (!is_fresh)
 		return "It cannot confirm that it is within paxoskv.max_standby_lag of the primary.";
-	return freshness_is_possible()
-			   ? "It could not confirm within paxoskv.commit_timeout that it has all commits."
-			   : "Fresh reads on standbys are not possible until all nodes have been upgraded.";
+	return "It could not confirm within paxoskv.commit_timeout that it has all commits.";
 }
 
 static bool needs_check(void)

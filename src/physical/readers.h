@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "store/engine/hooks.h"
+#include "physical/utility.h"
 
 /* These need to be called only while the setting is not "off".  The first precedes each statement that can read a table. */
 extern void readers_check_statement(void);

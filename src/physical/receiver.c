@@ -131,7 +131,7 @@ static Permit park(void)
 		if (permit.term != 0)
 			return permit;
 		if (!was_parked)
-			primary_wake(TERM_KEEPER);
+			primary_wake_steward();
 		pause_for(RETRY_MAX_MS);
 	}
 }
@@ -145,8 +145,8 @@ static void report_failure(void)
 	board->verdict = connection.reply.verdict;
 	board->verdict_term = connection.control->term;
 	SpinLockRelease(&board->mutex);
-	physical_set_trouble(psprintf("This node could not stream WAL from node %u. %s",
-								  connection.control->primary_id, link->failure));
+	primary_set_trouble(psprintf("This node could not stream WAL from node %u. %s",
+								 connection.control->primary_id, link->failure));
 	if (connection.reply.verdict != VERDICT_NONE || log_limit_pass(&failures, clock_ms(), NULL))
 		ereport(
 			LOG,
@@ -319,7 +319,7 @@ static bool start_streaming(WalReceiverConn *unused, const WalRcvStreamOptions *
 	board->is_streaming = true;
 	board->received_ms = boot_clock_ms();
 	SpinLockRelease(&board->mutex);
-	physical_set_trouble("");
+	primary_set_trouble("");
 	return type != REPLY_READY_FOR_QUERY;
 }
 
@@ -592,10 +592,9 @@ static XLogRecPtr ping(uint64 deadline)
 	return receiver_last_pong().ping >= number ? receiver_last_pong().lsn : 0;
 }
 
-/* A sender of version 0.6.0 answers before it looks for new WAL, so only its second answer covers what was committed before the call. */
 bool receiver_catch_up(uint64 deadline)
 {
-	XLogRecPtr lsn = !physical_is_being_upgraded() || ping(deadline) != 0 ? ping(deadline) : 0;
+	XLogRecPtr lsn = ping(deadline);
 
 	/* The primary's position can be in the middle of a record, which the next one completes. */
 	while (lsn != 0 && GetXLogReplayRecPtr(NULL) < lsn && request_time_left(deadline) > 0)

@@ -17,7 +17,7 @@ extern void receiver_follow(uint64 term, struct wal_position reach);
 /* Sets the facts about the stream.  Returns whether the receiver is parked, and has no permission to connect. */
 extern bool receiver_describe(struct steward_facts *facts);
 
-/* See Replicator.catch_up. */
+/* Waits until this node has replayed all that the primary has committed so far.  Returns false if it cannot, in time. */
 extern bool receiver_catch_up(uint64 deadline);
 /* U42: asks the primary for the end of its WAL, and returns the number of that ping. */
 extern uint64 receiver_ping(void);

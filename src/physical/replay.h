@@ -24,7 +24,7 @@ extern bool replay_awaits_stream(void);
 extern void replay_watch(void);
 /* On the primary, before a commit. */
 extern void replay_pace_commit(void);
-/* See Replicator.find_awaited. */
+/* U37: returns the voter for whose replay a failover would wait, and for how long.  Returns 0 if too few voters are running. */
 extern uint32 replay_find_awaited(uint64 *replay_ms);
 
 #endif /* PAXOSKV_PHYSICAL_REPLAY_H */

@@ -25,9 +25,6 @@
 #define POLL_MS 10
 #define EXIT_WAIT_MS 5000
 
-static void (*next_standby_redo)(XLogReaderState *record);
-static void (*next_database_redo)(XLogReaderState *record);
-
 static int compare_holders(const void *a, const void *b)
 {
 	return ((const LockInstanceData *) a)->pid - ((const LockInstanceData *) b)->pid;
@@ -89,7 +86,7 @@ static bool acquire(const LOCKTAG *tag)
 	return true;
 }
 
-static void redo_standby(XLogReaderState *record)
+void replay_locks_redo_standby(XLogReaderState *record, RedoFunction next)
 {
 	const xl_standby_locks *locks = (const xl_standby_locks *) XLogRecGetData(record);
 	bool takes_locks =
@@ -108,14 +105,14 @@ static void redo_standby(XLogReaderState *record)
 		SET_LOCKTAG_RELATION(held[n], lock->dbOid, lock->relOid);
 		n += acquire(&held[n]);
 	}
-	next_standby_redo(record);
+	next(record);
 	while (n > 0)
 		(void) LockRelease(&held[--n], AccessExclusiveLock, true);
 	if (held != NULL)
 		pfree(held);
 }
 
-static void redo_database(XLogReaderState *record)
+void replay_locks_redo_database(XLogReaderState *record, RedoFunction next)
 {
 	bool is_held = false;
 	LOCKTAG tag;
@@ -126,15 +123,7 @@ static void redo_database(XLogReaderState *record)
 						   ((const xl_dbase_drop_rec *) XLogRecGetData(record))->db_id, 0);
 		is_held = acquire(&tag);
 	}
-	next_database_redo(record);
+	next(record);
 	if (is_held)
 		(void) LockRelease(&tag, AccessExclusiveLock, true);
-}
-
-void replay_locks_wrap_redo(void)
-{
-	next_standby_redo = RmgrTable[RM_STANDBY_ID].rm_redo;
-	RmgrTable[RM_STANDBY_ID].rm_redo = redo_standby;
-	next_database_redo = RmgrTable[RM_DBASE_ID].rm_redo;
-	RmgrTable[RM_DBASE_ID].rm_redo = redo_database;
 }

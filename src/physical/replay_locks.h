@@ -4,7 +4,10 @@
 #ifndef PAXOSKV_PHYSICAL_REPLAY_LOCKS_H
 #define PAXOSKV_PHYSICAL_REPLAY_LOCKS_H
 
-/* In the postmaster. */
-extern void replay_locks_wrap_redo(void);
+#include "physical/redo.h"
+
+/* See redo.c. */
+extern void replay_locks_redo_standby(XLogReaderState *record, RedoFunction next);
+extern void replay_locks_redo_database(XLogReaderState *record, RedoFunction next);
 
 #endif /* PAXOSKV_PHYSICAL_REPLAY_LOCKS_H */

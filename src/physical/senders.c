@@ -172,10 +172,7 @@ pg_noreturn static void refuse(uint64 term)
 /* The other node may have learned of the term before this one has ended its recovery. */
 static void pause_or_refuse(uint64 term, uint64 deadline)
 {
-	uint64 known;
-
-	(void) board_read_term(&known);
-	if (known > term || request_time_left(deadline) == 0)
+	if (primary_read_latest_view().term > term || request_time_left(deadline) == 0)
 		refuse(term);
 	term_sleep(POLL_MS);
 }
@@ -189,7 +186,7 @@ static void release_entry(int code, Datum entry)
 	SpinLockAcquire(&board->mutex);
 	*(Sender *) DatumGetPointer(entry) = (Sender){0};
 	SpinLockRelease(&board->mutex);
-	primary_wake(TERM_KEEPER);
+	primary_wake_steward();
 }
 
 static bool is_admitted(const SendersBoard *board, uint32 node_id)
@@ -290,9 +287,9 @@ static void override_settings(void)
 
 static bool is_primary_of(uint32 node_id, uint64 term)
 {
-	uint64 known;
+	TermView view = primary_read_latest_view();
 
-	return board_read_term(&known) == node_id && known == term;
+	return view.primary_id == node_id && view.term == term;
 }
 
 static void check_request(uint32 node_id, const char *request)
@@ -415,16 +412,6 @@ static void set_acknowledged(XLogRecPtr lsn)
 		SetLatch(&process->procLatch);
 	}
 	LWLockRelease(SyncRepLock);
-}
-
-uint64 senders_quorum_lsn(void)
-{
-	uint64 lsn;
-
-	LWLockAcquire(SyncRepLock, LW_SHARED);
-	lsn = WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH];
-	LWLockRelease(SyncRepLock);
-	return lsn;
 }
 
 uint64 senders_majority_lsn(void)

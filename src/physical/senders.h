@@ -33,7 +33,7 @@ extern char senders_read_reply(Link *link, Reply *reply);
 
 /* ---- On the primary */
 
-/* See Replicator.admit_peer. */
+/* Another node has proved its identity, and logs in to stream, clone or probe.  Raises FATAL, or sets the session's role. */
 extern void senders_admit(Port *port, uint32 node_id, const char *request);
 /* Whether this process has admitted a present or future WAL voter, which may have WAL before a majority does (U30). */
 extern bool senders_serves_voter(void);
@@ -48,8 +48,6 @@ extern void senders_isolate(uint32 node_id);
 extern bool senders_prepare_shutdown(void);
 /* Terminates the senders that are no longer admitted, and sets "senders" and "successor_lsn". */
 extern void senders_tend(struct steward_facts *facts);
-/* Returns how far a quorum has acknowledged the WAL. */
-extern uint64 senders_quorum_lsn(void);
 /* Returns how far a quorum has ever acknowledged it, even if the voters have changed since. */
 extern uint64 senders_majority_lsn(void);
 /* Whether that covers the position. */

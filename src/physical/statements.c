@@ -12,6 +12,7 @@
 #include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "executor/executor.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "pgstat.h"
@@ -121,7 +122,7 @@ static pg_noinline void await_term(const PlannedStmt *plan)
 /* The statement may have its snapshot already.  If the wait ends, this node's WAL has turned out to be the cluster's, so that is safe. */
 static void pass_gate(const PlannedStmt *plan)
 {
-	physical_end_statement(false);
+	statements_check_server();
 	if (may_serve())
 		term_check_session();
 	else
@@ -136,7 +137,7 @@ void physical_check_may_read(void)
 }
 
 /* The death of the postmaster ends the waits of all commits, which this statement may then have seen. */
-void physical_end_statement(bool may_have_written)
+void statements_check_server(void)
 {
 	if (!postmaster_is_alive())
 		ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
@@ -167,16 +168,15 @@ static inline bool may_be_relayed(void)
 }
 
 /*
- * The client has chosen a server, and would take the primary's files or configuration for that server's.  An application that means the
- * primary can say so only once all nodes know the setting.  A backup with the wrong label is never meant.
+ * The client has chosen a server, and would take the primary's files or configuration for that server's.    An application that means the
+ * primary can say so with a setting.  A backup with the wrong label is never meant.
  */
 static void check_server_access(const char *what, const char *suffix)
 {
 	uint32 node_id = may_be_relayed() ? pg_atomic_read_u32(&primary_leader_backend()->relay_node) : 0;
 	bool is_backup = strncmp(what, "pg_backup_", strlen("pg_backup_")) == 0;
 
-	if (node_id == 0 || node_id == (uint32) paxoskv_node_id ||
-		(!is_backup && (paxoskv_relay_server_access || physical_is_being_upgraded())))
+	if (node_id == 0 || node_id == (uint32) paxoskv_node_id || (!is_backup && paxoskv_relay_server_access))
 		return;
 	ereport(
 		ERROR,
@@ -227,23 +227,19 @@ void physical_watch_builtins(void)
 	(void) builtin_replace("pg_replication_slot_advance", advance_slot);
 }
 
-void physical_executor_start(QueryDesc *query, int flags, RunStatement next, void *argument)
+void statements_check_plan(const PlannedStmt *plan, int flags)
 {
-	const PlannedStmt *plan = query->plannedstmt;
 	ListCell *cell;
 
-	if (is_subject_to_gate())
-	{
-		pass_gate(plan);
-		if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && (plan->resultRelations != NIL || plan->rowMarks != NIL))
-		{
-			client_check_archive_space();
-			begin_write();
-		}
-		foreach (cell, (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 ? plan->resultRelations : NIL)
-			session_mark_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
-	}
-	next(argument);
+	if (!is_subject_to_gate())
+		return;
+	pass_gate(plan);
+	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || (plan->resultRelations == NIL && plan->rowMarks == NIL))
+		return;
+	client_check_archive_space();
+	begin_write();
+	foreach (cell, plan->resultRelations)
+		session_mark_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
 }
 
 /* ALTER SYSTEM changes only this node's file, and may be what the node needs to get going. */
@@ -261,7 +257,7 @@ static bool takes_space(Node *statement)
 			!IsA(statement, TruncateStmt));
 }
 
-void physical_run_utility(Utility *utility, RunStatement next, void *argument)
+void statements_run_utility(Utility *utility, RunStatement next, void *argument)
 {
 	Node *statement = utility->statement->utilityStmt;
 	const CopyStmt *copy = IsA(statement, CopyStmt) ? (const CopyStmt *) statement : NULL;
@@ -301,8 +297,6 @@ static const struct
 	const char *hint;
 	const char *names; /* each with a space on both sides */
 } refusals[] = {
-	{"The whole server is replicated already.", " paxos_replicate paxos_stop_replicating read_obstacles "
-												"paxos_execute paxos_define paxos_dump_tables restore_ddl "},
 	{"Back up and restore the whole server with PostgreSQL's own tools.",
 	 " paxos_backup paxos_archive_read paxos_archive_report paxos_restore_begin paxos_restore_write "
 	 "paxos_restore_finish "},
@@ -359,10 +353,8 @@ static void check_builtin(Oid function)
 }
 
 /* PostgreSQL calls this when it prepares an expression, so a function that acts on the server is refused even if no row reaches it. */
-void physical_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
+void statements_check_function(Oid object)
 {
-	if (access != OAT_FUNCTION_EXECUTE)
-		return;
 	if (object == F_PG_BACKUP_START)
 		copy_refuse_if_incomplete();
 	if (may_be_relayed() && (builtin_traits(object) & BUILTIN_ACTS_ON_SERVER) != 0)

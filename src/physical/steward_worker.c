@@ -173,7 +173,7 @@ static void describe_primary(StewardWorker *worker)
 	TimeLineID timeline;
 
 	senders_tend(facts);
-	facts->quorum_lsn = senders_quorum_lsn();
+	facts->quorum_lsn = term_quorum_lsn();
 	facts->flushed_lsn = GetFlushRecPtr(&timeline);
 	CONTROL_ASSERT(!term_is_ours() || timeline == worker->steward.term);
 	/* A flush ends with a record, or else with a page. */
@@ -284,7 +284,7 @@ static void start_clone(StewardWorker *worker)
 				  errdetail_internal("%s", reason)));
 	/* An attempt without enough space ends at once, and should not hide that cause meanwhile. */
 	if (pg_atomic_exchange_u64(&physical_board->clone_lacks_bytes, 0) == 0)
-		physical_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
+		primary_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
 	pg_atomic_write_u32(&physical_board->clone_needs_room, 0);
 	worker->clone_job = tunnel_start_job(rejoin_stage_clone, control);
 	worker->clone = worker->clone_job > 0 ? JOB_PENDING : JOB_FAILED;
@@ -311,17 +311,17 @@ static void stop_clone(StewardWorker *worker)
 		ereport(LOG,
 				(errcode(ERRCODE_DISK_FULL), errmsg("paxoskv cannot clone the primary for lack of space"),
 				 errdetail_internal("%s", trouble)));
-		physical_set_trouble(trouble);
+		primary_set_trouble(trouble);
 	}
 	else
-		physical_set_trouble("This node could not clone the primary, and will retry. See its server log.");
+		primary_set_trouble("This node could not clone the primary, and will retry. See its server log.");
 }
 
 static void promote(const struct steward *steward, const struct control *control)
 {
 	ereport(LOG, (errmsg("paxoskv is promoting this server for term " UINT64_FORMAT, steward->term)));
 	injection_point("promotion");
-	physical_set_trouble("");
+	primary_set_trouble("");
 	pg_atomic_write_u64(&primary_board->claimed_term, steward->term);
 	timelines_skip_to(steward->stock.replayed.timeline, (TimeLineID) steward->term);
 	archiving_take_over(control);
@@ -527,7 +527,7 @@ static void explain_wait(StewardWorker *worker)
 	if (obstacle == NULL || strncmp(obstacle, worker->explained, sizeof(worker->explained) - 1) == 0)
 		return;
 	ereport(LOG, (errmsg("paxoskv cannot use this node's data yet"), errdetail_internal("%s", obstacle)));
-	physical_set_trouble(obstacle);
+	primary_set_trouble(obstacle);
 	strlcpy(worker->explained, obstacle, sizeof(worker->explained));
 }
 
@@ -589,7 +589,7 @@ static void end_hold_in_time(const StewardWorker *worker)
 		return;
 	/* A little space is enough for recovery, even if a clone would need more. */
 	if (hold != HOLD_FOR_CLONE || (disk_is_full(2) && !worker->facts.needs_room))
-		physical_set_trouble(postmaster_explain_hold());
+		primary_set_trouble(postmaster_explain_hold());
 	if (postmaster_should_end_hold())
 		restart(SIGQUIT, "to retry its recovery");
 }
@@ -661,7 +661,7 @@ void paxoskv_steward_main(Datum argument)
 	/* An action may have been left half done. */
 	if (pg_atomic_exchange_u32(&physical_board->has_steward_run, 1) != 0)
 		restart(SIGQUIT, "because its steward has failed");
-	(void) primary_worker_attach(TERM_KEEPER);
+	primary_attach_steward();
 	(void) prctl(PR_SET_CHILD_SUBREAPER, 1);
 	/* The postmaster has removed the link that it had at first. */
 	timelines_block_promotion();

@@ -5,6 +5,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/bgwriter.h"
 #include "replication/walsender.h"
@@ -25,6 +26,7 @@
 #include "libs/command/preference.h"
 #include "serving/term/drain.h"
 #include "serving/term/term.h"
+#include "store/client/errors.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
 #include "store/shared/clock.h"
@@ -181,7 +183,7 @@ void switchover_begin_drain(const struct steward_facts *facts)
 	requested_ms = facts->now_ms;
 	held_ms = 0;
 	request_checkpoint(facts->now_ms);
-	drain_begin_preparing(facts->control->transfer.successor);
+	drain_begin_waiting();
 }
 
 enum job_state switchover_drain(const struct steward_facts *facts)
@@ -406,7 +408,7 @@ pg_noreturn static void report_failure(uint32 node_id, const struct control *con
 					  : errhint("Repeat the transfer when node %u is streaming again.", node_id)));
 }
 
-uint64 switchover_request(uint32 node_id)
+static uint64 request_switchover(uint32 node_id)
 {
 	ErrorContextCallback unknown_outcome = {
 		error_context_stack, client_mark_transfer_unknown,
@@ -440,4 +442,26 @@ uint64 switchover_request(uint32 node_id)
 	}
 	CHECK_FOR_INTERRUPTS();
 	report_failure(node_id, control, control->term == former_term);
+}
+
+PG_FUNCTION_INFO_V1(paxos_transfer_primary);
+
+Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
+{
+	client_require_preloaded();
+	client_require_database();
+	/* A standby can ask for a transfer too, although its transactions are read-only. */
+	if (RecoveryInProgress())
+		client_check_session_may_write("paxos_transfer_primary()");
+	else
+		client_check_may_write("paxos_transfer_primary()");
+	if (PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "node_id")));
+	if (!paxoskv_physical)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this cluster has no primary"),
+				 errdetail("Only a cluster in physical mode has one."),
+				 errhint("To choose the leader of the log, use paxos_transfer_leader().")));
+	PG_RETURN_INT64((int64) request_switchover((uint32) PG_GETARG_INT32(0)));
 }

@@ -16,7 +16,4 @@ extern enum job_state switchover_drain(const struct steward_facts *facts);
 /* See steward_facts.has_sessions. */
 extern bool switchover_has_sessions(void);
 
-/* See Replicator.transfer. */
-extern uint64 switchover_request(uint32 node_id);
-
 #endif /* PAXOSKV_PHYSICAL_SWITCHOVER_H */

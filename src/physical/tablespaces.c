@@ -32,6 +32,7 @@
 #include "physical/data_files.h"
 #include "physical/local_wal.h"
 #include "physical/tablespaces.h"
+#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 
 #define DIRECTORY_POLL_MS 200
@@ -138,8 +139,6 @@ void tablespaces_drop_aborted(void)
 
 /* ---------------------------------------------------------------- replay */
 
-static void (*next_redo)(XLogReaderState *record);
-
 /* Only the operator can help.  Meanwhile the node goes on acknowledging WAL, so commits do not wait for that. */
 static void await_directory(const char *location)
 {
@@ -155,12 +154,12 @@ static void await_directory(const char *location)
 			ereport(LOG, (errcode_for_file_access(), errmsg("paxoskv is waiting for a directory"),
 						  errdetail_internal("%s", reported)));
 		}
-		physical_set_trouble(reported);
+		primary_set_trouble(reported);
 		(void) WaitLatch(NULL, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, DIRECTORY_POLL_MS, PG_WAIT_EXTENSION);
 		compat_handle_startup_interrupts();
 	}
 	if (reported != NULL)
-		physical_set_trouble("");
+		primary_set_trouble("");
 }
 
 /*
@@ -195,7 +194,7 @@ static void redo_create_tablespace(const xl_tblspc_create_rec *create)
  * primary, this node could then never use the directory again.  The files are only set aside, because they may be the last copy of tables
  * that the primary has overlooked, as it does if their volume is not mounted.
  */
-static void redo_drop_tablespace(XLogReaderState *record)
+static void redo_drop_tablespace(XLogReaderState *record, RedoFunction next)
 {
 	char *link = psprintf(TABLESPACES "/%u", ((xl_tblspc_drop_rec *) XLogRecGetData(record))->ts_id);
 	const char *location = file_link_target(link);
@@ -204,7 +203,7 @@ static void redo_drop_tablespace(XLogReaderState *record)
 	bool is_shared = location != NULL && count_links_to(link) > 1;
 
 	if (!is_shared)
-		next_redo(record);
+		next(record);
 	if (location == NULL)
 		return;
 	if (!is_shared && rename(files, psprintf("%s%s", files, suffix)) == 0)
@@ -214,39 +213,28 @@ static void redo_drop_tablespace(XLogReaderState *record)
 	file_remove_tree(link);
 }
 
-static void redo_tablespace(XLogReaderState *record)
+void tablespaces_redo(XLogReaderState *record, RedoFunction next)
 {
 	const xl_tblspc_create_rec *create = (const xl_tblspc_create_rec *) XLogRecGetData(record);
 	uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
 
 	if (kind == XLOG_TBLSPC_DROP)
-		redo_drop_tablespace(record);
+		redo_drop_tablespace(record, next);
 	else if (kind == XLOG_TBLSPC_CREATE && create->ts_path[0] == '/')
 		redo_create_tablespace(create);
 	else
-		next_redo(record);
+		next(record);
 }
-
-static void (*next_heap_redo[RM_N_BUILTIN_IDS])(XLogReaderState *record);
 
 /*
  * A second replay can meet a table whose tablespace has been dropped since.  PostgreSQL then creates a temporary directory, except if it
  * first opens the table's visibility map, and fails on every start.
  */
-static void redo_heap(XLogReaderState *record)
+void tablespaces_redo_heap(XLogReaderState *record, RedoFunction next)
 {
 	if (!reachedConsistency && XLogRecHasBlockRef(record, 0) &&
 		compat_block_tablespace(XLogRecGetBlock(record, 0)) >= FirstNormalObjectId)
 		TablespaceCreateDbspace(compat_block_tablespace(XLogRecGetBlock(record, 0)),
 								compat_block_database(XLogRecGetBlock(record, 0)), true);
-	next_heap_redo[XLogRecGetRmid(record)](record);
-}
-
-void tablespaces_wrap_redo(void)
-{
-	next_heap_redo[RM_HEAP_ID] = RmgrTable[RM_HEAP_ID].rm_redo;
-	next_heap_redo[RM_HEAP2_ID] = RmgrTable[RM_HEAP2_ID].rm_redo;
-	RmgrTable[RM_HEAP_ID].rm_redo = RmgrTable[RM_HEAP2_ID].rm_redo = redo_heap;
-	next_redo = RmgrTable[RM_TBLSPC_ID].rm_redo;
-	RmgrTable[RM_TBLSPC_ID].rm_redo = redo_tablespace;
+	next(record);
 }

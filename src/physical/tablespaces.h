@@ -6,6 +6,8 @@
 
 #include "postgres.h"
 
+#include "physical/redo.h"
+
 #define TABLESPACES "pg_tblspc"
 
 /* Returns where this node keeps a tablespace that the primary has at "path", or NULL if another server uses that directory. */
@@ -14,6 +16,9 @@ extern char *tablespace_locate(Oid tablespace, const char *path);
 extern char *tablespaces_find_missing(void);
 /* Removes the links of any CREATE TABLESPACE that has not committed, as when its primary has failed.  Call this in a transaction. */
 extern void tablespaces_drop_aborted(void);
-extern void tablespaces_wrap_redo(void);
+
+/* See redo.c. */
+extern void tablespaces_redo(XLogReaderState *record, RedoFunction next);
+extern void tablespaces_redo_heap(XLogReaderState *record, RedoFunction next);
 
 #endif /* PAXOSKV_PHYSICAL_TABLESPACES_H */

@@ -192,8 +192,6 @@ static void execute(struct world *w, struct node *n, struct table *table, const 
 	while (command_next(&reader, &operation) == DECODE_OK)
 		if (operation_is_done(&operation, result->succeeded))
 			apply_operation(w, table, &operation, &reader.header, result);
-	if (result->succeeded)
-		primary_apply(w, n, table, &reader.header);
 	memory_remember_result(w, table, &reader, entry, result);
 }
 
@@ -305,7 +303,6 @@ void apply_run(struct world *w, struct node *n)
 	model_check_table(w, n, &table);
 	n->database.table = table;
 	database_commit(w, n);
-	primary_publish(w, n);
 	watchers_committed(w, n);
 	TRACE(&w->trace, "n%u applied through %u", n->id, table.applied);
 	paxos_applied(n->core, table.applied);

@@ -81,9 +81,6 @@ static void run_seed(struct job *job, uint64_t seed, uint64_t place)
 	job->totals.restored += w->n_restored;
 	job->totals.interrupted += w->n_interrupted;
 	job->totals.databases += w->n_databases;
-	job->totals.terms += w->n_terms;
-	job->totals.commits += w->n_commits;
-	job->totals.extensions += w->n_extensions;
 	job->totals.lease_reads += w->n_lease_reads;
 	for (int i = 0; i < SITUATIONS; i++)
 		job->totals.situations[i] += situation_was_reached(w, i);
@@ -195,9 +192,6 @@ static void print_totals(const struct shared *shared, uint32_t jobs, double took
 		sum.restored += one->restored;
 		sum.interrupted += one->interrupted;
 		sum.databases += one->databases;
-		sum.terms += one->terms;
-		sum.commits += one->commits;
-		sum.extensions += one->extensions;
 		sum.lease_reads += one->lease_reads;
 		for (int k = 0; k < SITUATIONS; k++)
 			sum.situations[k] += one->situations[k];
@@ -214,9 +208,6 @@ static void print_totals(const struct shared *shared, uint32_t jobs, double took
 	printf("%" PRIu64 " trims; %" PRIu64 " tables fetched, %" PRIu64 " attempts interrupted; %" PRIu64
 		   " databases lost or set back\n",
 		   sum.trims, sum.restored, sum.interrupted, sum.databases);
-	printf("%" PRIu64 " terms of a primary, %" PRIu64 " commits acknowledged, %" PRIu64
-		   " leases extended by pulses\n",
-		   sum.terms, sum.commits, sum.extensions);
 	printf("%" PRIu64 " reads under a lease\n", sum.lease_reads);
 	situations_report(sum.situations, sum.seeds);
 }

@@ -37,8 +37,7 @@ struct request *client_new_request(struct world *w, struct client *c)
 
 static void draw_rows(const struct world *w, struct client *c, struct request *request)
 {
-	uint32_t n =
-		w->leases == NULL && w->primary == NULL ? SIM_ROWS : SIM_KEYS; /* the others are leases or the term */
+	uint32_t n = w->leases == NULL ? SIM_ROWS : SIM_KEYS; /* the others are leases */
 
 	request->n_rows = request->kind == REQUEST_BATCH ? (uint32_t) rng_between(&c->rng, 1, SIM_BATCH_KEYS) : 1;
 	for (uint32_t i = 0; i < request->n_rows; i++)
@@ -79,7 +78,7 @@ static void draw_kind(struct world *w, struct client *c, struct request *request
 	else if (die < 95)
 		request->kind = REQUEST_BATCH;
 	else
-		request->kind = die < 98 || w->primary != NULL ? REQUEST_CLEAR : REQUEST_CLEAR_ALL;
+		request->kind = die < 98 ? REQUEST_CLEAR : REQUEST_CLEAR_ALL;
 	draw_rows(w, c, request);
 }
 
@@ -315,7 +314,7 @@ void request_answer(struct world *w, struct request *request, enum request_state
 		model_check_withdrawn(w, request);
 	if (outcome == REQUEST_VOID)
 		model_check_void(w, request);
-	if (outcome != REQUEST_FAILED && request->primary == NULL)
+	if (outcome != REQUEST_FAILED)
 		settle_later(w, c, request);
 	if (outcome == REQUEST_DONE)
 	{
@@ -334,10 +333,7 @@ void request_answer(struct world *w, struct request *request, enum request_state
 	if (c->request == request)
 	{
 		c->request = NULL;
-		if (request->primary != NULL)
-			primary_answered(w, request);
-		else
-			world_schedule(w, pause, (struct event){.kind = EVENT_CLIENT, .a = c->id});
+		world_schedule(w, pause, (struct event){.kind = EVENT_CLIENT, .a = c->id});
 	}
 }
 
@@ -390,8 +386,7 @@ static void enter_ring(struct world *w, struct client *c, struct request *reques
 	n->ring[n->n_ring++] = request->id;
 	if (!w->config.scripted && rng_chance(&c->rng, 50))
 		deadline = rng_below(&c->rng, deadline); /* a cancel */
-	if (request->primary == NULL)
-		world_schedule(w, deadline, (struct event){.kind = EVENT_DEADLINE, .a = request->id});
+	world_schedule(w, deadline, (struct event){.kind = EVENT_DEADLINE, .a = request->id});
 	if (!n->drain_scheduled)
 	{
 		n->drain_scheduled = true;
@@ -796,8 +791,6 @@ void ring_resolved(struct world *w, struct node *n, const struct paxos_event *ev
 		world_fail(w, "X5", "n%u says that s%u-%u was next in slot %u; it was in %u", n->id,
 				   (unsigned) n->session, (unsigned) event->number, (unsigned) event->slot,
 				   (unsigned) request->consumed);
-	if (event->ok && !paxos_may_be_void(n->core))
-		primary_resolved(w, n, request);
 	/* X2: whoever still uses the bytes finds them gone. */
 	memset(request->bytes, 0xdb, request->length);
 	free(request->bytes);

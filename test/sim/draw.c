@@ -390,49 +390,6 @@ static void draw_leases(uint64_t seed, struct sim_config *c)
 		c->think_us = c->election_timeout_ms * 500;
 }
 
-/*
- * Terms and commits.  The theme makes its own load, so there is one slow ordinary client, and commands are small.  A lease
- * lasts for at least 0.8 election timeouts, which must leave room for a claim.
- */
-static void draw_primary(uint64_t seed, struct sim_config *c)
-{
-	const uint32_t compatible = THEME_MEMBERS | THEME_CHANGES | THEME_DECLARED | THEME_SYNCS;
-	struct rng r;
-
-	rng_seed(&r, seed, 27);
-	if (!rng_chance(&r, 60) || (c->themes & ~compatible) != 0 || c->chaos_ms >= LONG_CHAOS_MS ||
-		c->rot_anywhere || c->power_storms || c->early_faults)
-		return;
-	c->themes |= THEME_PRIMARY;
-	if (c->change_us == 0 && c->n_learners == 0 && c->n_nodes > 3 && rng_chance(&r, 600))
-		c->n_nodes = 3;
-	c->election_timeout_ms = 1000;
-	c->heartbeat_ms = 100;
-	c->chaos_ms = rng_between(&r, 16, 36) * 1000;
-	c->fault_gap_ms = (uint32_t) rng_between(&r, 1000, 5000);
-	c->fault_weights[FAULT_LEADER] += (uint32_t) rng_below(&r, 10);
-	c->fault_weights[FAULT_RESTORE] = c->fault_weights[FAULT_CLONE] = 0;
-	if (rng_chance(&r, 600))
-		c->fault_weights[FAULT_CLOCK] = 0;
-	c->n_clients = 1;
-	c->think_us = 2000000;
-	c->deadline_ms = 2000;
-	c->big_value_bytes = c->value_bytes;
-	c->tight_apply = false;
-	if (c->trim_us != 0 && c->trim_us < 500000)
-		c->trim_us = 500000;
-	if (c->change_us != 0 && c->change_us < 500000)
-		c->change_us += 500000;
-	if (rng_chance(&r, 800))
-		c->final = FINAL_WHOLE;
-	if (c->change_us != 0 || !rng_chance(&r, 80))
-		return;
-	/* Disks and keepers stall, and nothing else goes wrong (L10). */
-	c->fault_gap_ms = c->drop = c->duplicate = c->late = c->crash_in_call = c->trim_us = 0;
-	c->lossy = false;
-	c->final = FINAL_WHOLE;
-}
-
 /* A backup is restored into 1 to 5 nodes.  The jump discards the request history, so clients use no request IDs. */
 static void draw_restore(uint64_t seed, struct sim_config *c)
 {
@@ -598,7 +555,6 @@ void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 	draw_changes(seed, c);
 	draw_syncs(seed, c);
 	draw_leases(seed, c);
-	draw_primary(seed, c);
 	draw_restore(seed, c);
 	draw_sites(seed, c);
 	draw_read_leases(seed, c);
@@ -608,9 +564,9 @@ void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 
 enum theme draw_find_theme(const char *name)
 {
-	static const char *const names[] = {"far",     "deposed", "long",        "spots", "large",  "members",
-										"starts",  "scrub",   "changes",     "syncs", "leases", "declared",
-										"primary", "restore", "read-leases", "sites", "races"};
+	static const char *const names[] = {"far",     "deposed",     "long",    "spots", "large",  "members",
+										"starts",  "scrub",       "changes", "syncs", "leases", "declared",
+										"restore", "read-leases", "sites",   "races"};
 
 	for (uint32_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (strcmp(name, names[i]) == 0)

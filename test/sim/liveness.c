@@ -257,7 +257,6 @@ static void check_steady(struct world *w)
 		if (w->clients[i].ok_in_phase == 0 && !world_lost(w, w->clients[i].node) &&
 			!catches_up(w, w->clients[i].node))
 			world_fail(w, "L1", "client %u at n%u got no answer", i, w->clients[i].node);
-	oracle_primary_steady(w);
 }
 
 static void check_resolved(struct world *w, const struct node *n)
@@ -311,7 +310,6 @@ static void check_converged(struct world *w)
 			world_fail(w, "L4", "n%u still needs a table", i);
 		bounds_log(w, n);
 		check_resolved(w, n);
-		oracle_primary_converged(w, n);
 	}
 }
 

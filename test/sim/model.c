@@ -389,7 +389,6 @@ static void fold_effect(struct world *w, struct model *m, uint64_t slot, const u
 	request->removed = execute(w, m, slot, bytes, &request->effect_succeeded);
 	m->executed[slot] = request;
 	leases_folded(w, request);
-	oracle_primary_folded(w, request);
 	if (request->intent != 0)
 		remember_id(w, m,
 					(struct remembered_id){.intent = request->intent,
@@ -528,7 +527,6 @@ void model_check_table(struct world *w, const struct node *n, const struct table
 	if (table_digest(table) != m->digests[table->applied])
 		world_fail(w, "S8", "n%u: rows or sessions at slot %u are not the fold of the chosen log", n->id,
 				   (unsigned) table->applied);
-	oracle_primary_table(w, n, table);
 }
 
 uint64_t model_floor(const struct model *m)

@@ -189,7 +189,6 @@ static void send_packet(struct world *w, uint32_t from, uint32_t to, struct pack
 		{
 			struct packet *copy = copy_message(&packet->message);
 
-			copy->pulse = packet->pulse;
 			copy->from = packet->from;
 			copy->to = packet->to;
 			copy->generation = packet->generation;
@@ -262,16 +261,6 @@ void net_send_formation(struct world *w, uint32_t from, const struct formation_m
 	TRACE(&w->trace, "n%u > n%u formation message %u, %u acknowledgements", from, message->to, message->type,
 		  message->n_acks);
 	send_packet(w, from, message->to, copy_formation(message));
-}
-
-void net_send_pulse(struct world *w, uint32_t from, const struct term_pulse *pulse)
-{
-	struct packet *packet = calloc(1, sizeof(*packet));
-
-	TRACE(&w->trace, "n%u > n%u %s of term %u, reading %u", from, pulse->to,
-		  TRACE_STRING(pulse->is_echo ? "ECHO" : "PULSE"), pulse->term, pulse->reading_ms);
-	packet->pulse = *pulse;
-	send_packet(w, from, pulse->to, packet);
 }
 
 void net_deliver(struct world *w, struct packet *packet)

@@ -422,7 +422,6 @@ void node_begin(struct world *w, struct node *n, const struct paxos_config *conf
 	trim_schedule(w, n);
 	scrub_schedule(w, n);
 	restore_schedule(w, n);
-	primary_node_begins(w, n);
 	if (n->database.diverged)
 		snapshot_resync(w, n);
 }
@@ -555,7 +554,6 @@ void node_die(struct world *w, struct node *n, bool power)
 	release(n);
 	disk_end_life(&n->disk, power);
 	ring_node_died(w, n);
-	primary_node_died(w, n);
 	if (power || rng_chance(&w->rng, 300))
 		database_crash(w, n);
 	n->state = n->copy || n->shut_out ? NODE_BROKEN : NODE_DOWN;
@@ -1058,12 +1056,7 @@ static bool may_refuse(const struct node *n, const struct paxos_message *m)
 void node_receive(struct world *w, struct node *n, const struct packet *packet)
 {
 	assertions_world = w;
-	if (packet->pulse.term != 0)
-	{
-		if (n->state == NODE_RUNNING && !net_is_stranger(w, n->id, packet->from))
-			primary_receive(w, n, &packet->pulse);
-	}
-	else if (packet->formation && !n->joins)
+	if (packet->formation && !n->joins)
 	{
 		formation_tick(&n->formation, node_clock_ms(w, n));
 		if (!formation_recv(&n->formation, packet->formation_message))

@@ -65,7 +65,7 @@ uint32_t read_leases_clock_rate(struct world *w, uint32_t drawn)
 {
 	if ((w->config.themes & THEME_READ_LEASES) == 0)
 		return drawn;
-	if ((w->config.themes & (THEME_LEASES | THEME_PRIMARY)) != 0)
+	if ((w->config.themes & THEME_LEASES) != 0)
 		return drawn;
 	return drawn % 2 == 0 ? 900 : 1100;
 }
@@ -95,7 +95,7 @@ static void check_lease(struct world *w, const struct node *n)
 
 static void note_written(struct read_leases *r, const struct request *request, uint64_t slot)
 {
-	if (request == NULL || request->primary != NULL || request->kind == REQUEST_FENCE)
+	if (request == NULL || request->kind == REQUEST_FENCE)
 		return;
 	for (uint32_t row = 0; row < SIM_ROWS; row++)
 		if (request->kind == REQUEST_CLEAR_ALL ||

@@ -9,7 +9,6 @@
  *	 apply.c	 one node's database: applies chosen entries, loses a suffix in a crash
  *	 client.c	 clients, and the request ring's states
  *	 leases.c	 holders and keepers of leases (S17, L8)
- *	 primary.c	 terms and commits of primary mode (S19 to S22, L9 to L11); see primary.h
   *	 read_leases.c	 read leases (S23, L12, L13)
  *	 watchers.c		 every client keeps a copy of some keys by watching them (S18)
  *	 faults.c	 what goes wrong, and when
@@ -43,7 +42,6 @@
 #include "paxos/paxos.h"
 #include "libs/command/retention.h"
 #include "libs/command/session.h"
-#include "libs/command/term_lease.h"
 #include "base/state_hash.h"
 #include "rng.h"
 #include "situations.h"
@@ -69,12 +67,6 @@
 #define SIM_ID_REQUESTS 200
 /* After that many requests clients are slower, so that no seed takes long. */
 #define SIM_BUSY_REQUESTS 1500
-/* Theme "primary": sessions on each node, rows of the replicated schema, and parts of transactions in one seed. */
-#define SIM_SESSIONS 3
-#define SIM_SCHEMA_ROWS 5
-#define SIM_PARTS 2048
-/* The first client of the term keepers and sessions. */
-#define SIM_PRIMARY_CLIENT (SIM_CLIENTS + SIM_MACHINES + 1)
 
 /* A command carries its request's id in the lowest bits of its origin's clock. */
 #define SIM_REQUEST_BITS 20
@@ -130,23 +122,22 @@ enum final_shape
 /* What a seed draws besides, from streams of its own: as bits. */
 enum theme
 {
-	THEME_FAR = 1,             /* steady long round trips, short heartbeats */
-	THEME_DEPOSED = 2,         /* reads of all levels at whoever led */
-	THEME_LONG = 4,            /* transfers of many segments, beside trims */
-	THEME_SPOTS = 8,           /* two bad places in a log */
-	THEME_LARGE = 16,          /* commands of megabytes */
-	THEME_MEMBERS = 32,        /* even numbers of voters, learners */
-	THEME_STARTS = 64,         /* starts that die */
-	THEME_SCRUB = 128,         /* bits flip beneath a running node, which reads its old log again */
-	THEME_CHANGES = 256,       /* members come and go */
-	THEME_SYNCS = 512,         /* what is written while a sync is under way waits for the next one */
-	THEME_LEASES = 1024,       /* some clients hold leases, and each node has a keeper, which ends them */
-	THEME_DECLARED = 2048,     /* members come and go as they are declared */
-	THEME_PRIMARY = 4096,      /* one node holds the term, and its sessions commit through the log */
-	THEME_RESTORE = 8192,      /* the log jumps to a later slot, and a backup provides the state there */
-	THEME_READ_LEASES = 16384, /* nodes hold read leases, and their clocks are 10% fast or slow */
-	THEME_SITES = 32768,       /* small write quorums, replicas, zones and preferences */
-	THEME_RACES = 65536        /* trims, corruption, clones and crashes strike in the middle of procedures */
+	THEME_FAR = 1,            /* steady long round trips, short heartbeats */
+	THEME_DEPOSED = 2,        /* reads of all levels at whoever led */
+	THEME_LONG = 4,           /* transfers of many segments, beside trims */
+	THEME_SPOTS = 8,          /* two bad places in a log */
+	THEME_LARGE = 16,         /* commands of megabytes */
+	THEME_MEMBERS = 32,       /* even numbers of voters, learners */
+	THEME_STARTS = 64,        /* starts that die */
+	THEME_SCRUB = 128,        /* bits flip beneath a running node, which reads its old log again */
+	THEME_CHANGES = 256,      /* members come and go */
+	THEME_SYNCS = 512,        /* what is written while a sync is under way waits for the next one */
+	THEME_LEASES = 1024,      /* some clients hold leases, and each node has a keeper, which ends them */
+	THEME_DECLARED = 2048,    /* members come and go as they are declared */
+	THEME_RESTORE = 4096,     /* the log jumps to a later slot, and a backup provides the state there */
+	THEME_READ_LEASES = 8192, /* nodes hold read leases, and their clocks are 10% fast or slow */
+	THEME_SITES = 16384,      /* small write quorums, replicas, zones and preferences */
+	THEME_RACES = 32768       /* trims, corruption, clones and crashes strike in the middle of procedures */
 };
 
 /* What a node is doing when it triggers a fault (races.c). */
@@ -293,7 +284,6 @@ enum event_kind
 	EVENT_RETIRE,    /* a node that left the cluster is wiped */
 	EVENT_FETCH,     /* a node that is behind looks for a source */
 	EVENT_SNAPSHOT,  /* a: serial: the next step of that one */
-	EVENT_PRIMARY,   /* a: process; b: when its turn was due */
 	EVENT_RESTORE,   /* a node looks whether to jump, restart or load the backup */
 	EVENT_FALL_BACK, /* a: request: a lease read has waited for a heartbeat interval (Q7) */
 	EVENT_PHASE
@@ -358,7 +348,6 @@ struct request
 	uint64_t lease;
 	uint64_t condition_number;
 	uint8_t condition;
-	struct primary_command *primary; /* primary.c's; NULL: none of its commands */
 	uint32_t n_rows;
 	uint32_t rows[SIM_BATCH_KEYS]; /* partition * SIM_KEYS + key; CLEAR: partition * SIM_KEYS */
 	uint8_t *bytes;                /* the command, until it is resolved or its node dies (X2) */
@@ -459,15 +448,6 @@ enum snapshot_step
 	STEP_TRIM
 };
 
-/* The replicated schema of theme "primary". */
-struct schema
-{
-	uint32_t values[SIM_SCHEMA_ROWS];
-	uint32_t sequence;
-	uint64_t queue[SIM_PARTS / 64];    /* M5: a bit for each chosen part, in the order of slots */
-	uint64_t receipts[SIM_PARTS / 64]; /* M45: likewise for those that were committed ahead of apply */
-};
-
 /* What one transaction leaves behind. */
 struct table
 {
@@ -477,7 +457,6 @@ struct table
 	struct table_row rows[SIM_ROWS];
 	struct session_table sessions;
 	struct memory memory;
-	struct schema schema;
 };
 
 /* What apply found out about one entry. */
@@ -684,7 +663,6 @@ struct packet
 	uint64_t generation;
 	bool formation;
 	struct formation_message *formation_message;
-	struct term_pulse pulse; /* if its term is not 0, there is no message */
 	struct paxos_message message;
 	struct paxos_entry entries[];
 };
@@ -720,7 +698,6 @@ enum phase
 
 struct oracle;
 struct leases;
-struct primary;
 struct read_leases;
 struct watchers;
 
@@ -813,11 +790,10 @@ struct world
 	struct restore restore;
 	struct races races;
 	struct backup *backup;
-	/* Ordinary ones; then keepers of leases, by node; then term keepers and sessions. */
-	struct client clients[SIM_PRIMARY_CLIENT + SIM_NODES * (1 + SIM_SESSIONS)];
+	/* Ordinary ones; then keepers of leases, by node. */
+	struct client clients[SIM_CLIENTS + SIM_MACHINES + 1];
 	struct watchers *watchers;
 	struct leases *leases;           /* NULL: there are none */
-	struct primary *primary;         /* NULL: not in primary mode */
 	struct read_leases *read_leases; /* NULL: there are none */
 	struct request **requests;       /* by id - 1 */
 	uint64_t n_requests;
@@ -846,9 +822,6 @@ struct world
 	uint64_t n_databases;   /* emptied, or old copies, or changed */
 	uint64_t n_joined;      /* empty servers that became members */
 	uint64_t n_retired;     /* nodes wiped because they had left */
-	uint64_t n_terms;       /* claims that were chosen */
-	uint64_t n_commits;     /* acknowledged by a primary */
-	uint64_t n_extensions;  /* of a lease, by pulses */
 	uint64_t n_lease_reads;
 	uint64_t situations; /* a bit for each enum situation that was reached */
 	sim_time phase_began;
@@ -981,7 +954,6 @@ void net_free(struct world *w);
 /* from: the machine. */
 void net_send_message(struct world *w, uint32_t from, const struct paxos_message *message);
 void net_send_formation(struct world *w, uint32_t from, const struct formation_message *message);
-void net_send_pulse(struct world *w, uint32_t from, const struct term_pulse *pulse);
 void net_deliver(struct world *w, struct packet *packet);
 void net_free_packet(struct packet *packet);
 void net_try_connect(struct world *w, uint32_t a, uint32_t b);
@@ -1216,28 +1188,6 @@ bool read_leases_skips_tick(struct world *w, const struct paxos_message *m);
 bool read_leases_translate(const struct world *w, uint32_t from, uint32_t to, struct paxos_message *m);
 /* False: the node has no lease. */
 bool read_leases_find_index(struct world *w, const struct node *n, uint64_t *index);
-
-/* primary.c, primary_term.c, primary_commit.c */
-void primary_init(struct world *w);
-void primary_node_begins(struct world *w, struct node *n);
-void primary_node_died(struct world *w, const struct node *n);
-void primary_event(struct world *w, const struct event *event);
-void primary_receive(struct world *w, struct node *n, const struct term_pulse *pulse);
-void primary_resolved(struct world *w, const struct node *n, const struct request *request);
-void primary_answered(struct world *w, const struct request *request);
-/* Apply executes a command whose preconditions hold; and the node's table has changed. */
-void primary_apply(struct world *w, const struct node *n, struct table *table,
-				   const struct entry_header *header);
-void primary_publish(struct world *w, struct node *n);
-/* M8: ends the node's term, and returns whether its tables may be replaced now. */
-bool primary_stop_writing(struct world *w, struct node *n);
-
-/* oracle_primary.c */
-void oracle_primary_folded(struct world *w, const struct request *request);
-void oracle_primary_table(struct world *w, const struct node *n, const struct table *table);
-sim_time oracle_primary_timeout_end(const struct world *w);
-void oracle_primary_steady(struct world *w);
-void oracle_primary_converged(struct world *w, const struct node *n);
 
 /* faults.c */
 void faults_init(struct world *w);

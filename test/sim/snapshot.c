@@ -219,7 +219,6 @@ static void take_state(struct fetch *f)
 	f->loaded.hash = f->read.hash;
 	f->loaded.sessions = f->read.sessions;
 	f->loaded.memory = f->read.memory;
-	f->loaded.schema = f->read.schema;
 }
 
 static void take_chunk(struct world *w, struct node *n)
@@ -334,17 +333,11 @@ static void commit(struct world *w, struct node *n)
 		give_up(w, n);
 		return;
 	}
-	if (!primary_stop_writing(w, n))
-	{
-		next_step(w, n, STEP_COMMIT, 20 * SIM_MS);
-		return;
-	}
 	oracle_installs(w, n, table);
 	n->database.table = *table;
 	n->database.diverged = false;
 	database_flush(&n->database);
 	TRACE(&w->trace, "n%u has committed a table as of slot %u", n->id, table->applied);
-	primary_publish(w, n);
 	watchers_apply_begins(w, n);
 	next_step(w, n, STEP_TRIM, 5 * SIM_MS);
 }

@@ -147,7 +147,6 @@ struct world *world_new(uint64_t seed, bool print_trace, const struct sim_overri
 		client_init(w, i);
 	leases_init(w);
 	read_leases_init(w);
-	primary_init(w);
 	faults_init(w);
 	races_init(w);
 	changes_init(w);
@@ -172,14 +171,12 @@ void world_free(struct world *w)
 	{
 		free(w->requests[i]->bytes);
 		free(w->requests[i]->kept);
-		free(w->requests[i]->primary);
 		free(w->requests[i]);
 	}
 	oracle_free(w->oracle);
 	watchers_free(w);
 	leases_free(w);
 	free(w->read_leases);
-	free(w->primary);
 	free(w->requests);
 	free(w->intents);
 	free(w->heap);
@@ -249,15 +246,12 @@ void world_enter_phase(struct world *w, enum phase phase)
 }
 
 /*
- * Leaders work towards what is declared when all is healed, too: that phase is counted from their last step.  It also outlasts the
- * timeout of a lost primary, which a slow log may have raised tenfold (M2).
+ * Leaders work towards what is declared when all is healed, too: that phase is counted from their last step.  
  */
 static void end_phase(struct world *w)
 {
 	sim_time end = w->declarations.moved_at > w->phase_began ? w->declarations.moved_at + phase_length(w) : 0;
 
-	if (end <= w->now)
-		end = oracle_primary_timeout_end(w);
 	if (w->phase == PHASE_HEALED && end > w->now)
 	{
 		world_schedule(w, end - w->now, (struct event){.kind = EVENT_PHASE});
@@ -413,9 +407,6 @@ static void dispatch(struct world *w, const struct event *event)
 		case EVENT_FLAP:
 			if (w->phase == PHASE_CHAOS)
 				net_flap_event(w, (uint32_t) event->a, (uint32_t) event->b, event->c != 0);
-			break;
-		case EVENT_PRIMARY:
-			primary_event(w, event);
 			break;
 		case EVENT_PHASE:
 			end_phase(w);

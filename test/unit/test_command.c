@@ -436,22 +436,6 @@ static void test_format_2(void)
 	expect_operation(operations[0], DECODE_UNKNOWN, "an unknown flag");
 }
 
-/* The last two columns were added, with the values 'x' and NULL. */
-static void test_added_columns(void)
-{
-	static const char added[] = "\2\0t\1\0\0\0xn\0\0\0\0";
-	char untouched[] = "\3\0t\1\0\0\0at\1\0\0\0xn\0\0\0\0";
-	char first_changed[] = "\3\0t\1\0\0\0at\1\0\0\0yn\0\0\0\0";
-	char last_changed[] = "\3\0t\1\0\0\0at\1\0\0\0xt\0\0\0\0";
-
-	ok(row_trim_added(untouched, added) == ROW_BYTES && memcmp(untouched, row, ROW_BYTES) == 0,
-	   "a row with the values that its columns were added with hashes as before");
-	ok(row_trim_added(first_changed, added) == 14 && row_is_whole(first_changed, 14),
-	   "a changed column counts");
-	ok(row_trim_added(last_changed, added) == 19 && row_is_whole(last_changed, 19),
-	   "and so do those before it; '' is not NULL");
-}
-
 /* Each with one thing wrong. */
 static void test_malformed_tables(void)
 {
@@ -585,7 +569,6 @@ int main(void)
 	test_malformed_tables();
 	test_ddl_inputs();
 	test_format_2();
-	test_added_columns();
 	test_steps();
 	test_bounds();
 	return done();

@@ -132,15 +132,15 @@ static void versions(void)
 		uint32_t cluster_version;
 		enum handshake_refusal outcome;
 	} table[] = {
-		{0, 5, REFUSE_OLD_RELEASE},      /* 0.2.0 */
-		{0x000D, 5, REFUSE_OLD_RELEASE}, /* 0.3.0 */
-		{0x13DD, 5, REFUSE_OLD_RELEASE}, /* 0.4.0 */
-		{0x13DD, 6, REFUSE_OLD_RELEASE},
-		{0x73DD, 5, REFUSE_NOT}, /* 0.5.0 */
-		{0x73DD, 6, REFUSE_CLUSTER_VERSION},
-		{0x73DD | FEATURE_VERSION(6), 6, REFUSE_NOT},
-		{0x73DD | FEATURE_VERSION(6), 7, REFUSE_CLUSTER_VERSION},
-		{FEATURE_VERSION(7), 6, REFUSE_NOT},
+		{0, 7, REFUSE_OLD_RELEASE},      /* 0.2.0 */
+		{0x13DD, 7, REFUSE_OLD_RELEASE}, /* 0.4.0 */
+		{0x73DD, 7, REFUSE_OLD_RELEASE}, /* 0.5.0 */
+		{0x73DD | FEATURE_VERSION(6), 7, REFUSE_OLD_RELEASE},
+		{0x73DD | FEATURE_VERSION(6), 8, REFUSE_OLD_RELEASE},
+		{0x73DD | FEATURE_VERSION(7), 7, REFUSE_NOT},
+		{0x73DD | FEATURE_VERSION(7), 8, REFUSE_CLUSTER_VERSION},
+		{FEATURE_VERSION(8), 7, REFUSE_NOT},
+		{FEATURE_VERSION(8), 8, REFUSE_NOT},
 	};
 
 	for (unsigned i = 0; i < sizeof(table) / sizeof(table[0]); i++)

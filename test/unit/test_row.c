@@ -81,19 +81,14 @@ static bool same(struct state_hash a, struct state_hash b)
 
 static void test_hashes(void)
 {
-	struct state_hash row = row_hash("seats", 5, sound, SOUND_BYTES);
 	struct state_hash definition = definition_hash(7, "CREATE", 6);
 
-	ok(same(row, row_hash("seats", 5, sound, SOUND_BYTES)), "a row has one hash");
-	ok(!same(row, row_hash("names", 5, sound, SOUND_BYTES)), "in another table it has another one");
-	ok(!same(row, row_hash("seats", 5, sound, SOUND_BYTES - 1)), "and so has another row");
 	ok(same(definition, definition_hash(7, "CREATE", 6)), "a definition has one hash");
 	ok(!same(definition, definition_hash(8, "CREATE", 6)), "in another slot it has another one");
 	ok(!same(definition, definition_hash(7, "CREATF", 6)), "and so has another definition");
 	ok(!same(definition_hash(7, NULL, 0), (struct state_hash){0, 0}),
 	   "one that did not take effect counts, too");
 	/* What nodes have stored is compared with what later versions compute. */
-	is_u64(row.low, UINT64_C(6722818289519967880), "the hash of a row never changes");
 	is_u64(definition.low, UINT64_C(9105444493950281742), "the hash of a definition never changes");
 }
 

@@ -228,11 +228,11 @@ static void one_hop(void)
 static void an_old_node_behind_a_relay(void)
 {
 	begin(3);
-	hosts[0].t->self.features |= FEATURE_VERSION(6);
-	hosts[1].t->self.features |= FEATURES_OF_VERSION_5;
-	hosts[2].t->self.features |= FEATURE_VERSION(6);
+	hosts[0].t->self.features |= FEATURE_VERSION(8);
+	hosts[1].t->self.features |= FEATURE_VERSION(7);
+	hosts[2].t->self.features |= FEATURE_VERSION(8);
 	ok(UNTIL_BEATING(reached(0) == 2 && reached(1) == 2 && reached(2) == 2), "all are connected");
-	transport_require_version(hosts[0].t, 6);
+	transport_require_version(hosts[0].t, 8);
 	ok(UNTIL_BEATING(status_of(1, 1).via == 3), "the old node tries the relay");
 	for (int i = 0; i < 50; i++)
 		beat(), turn(10);

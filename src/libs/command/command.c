@@ -129,8 +129,6 @@ void command_encode(uint8_t *bytes, uint32_t node_id, uint64_t stamp, int64_t or
 			header.features |= ENTRY_FEATURE_STEPS;
 		if (operation_is_of_shards(&operations[i]))
 			header.features |= ENTRY_FEATURE_SHARDS;
-		if (operation_raises_version(&operations[i]))
-			header.features |= ENTRY_FEATURE_VERSION;
 	}
 	header.body_length = (uint32_t) (at - bytes - ENTRY_HEADER_BYTES);
 	entry_encode_header(bytes, &header);

@@ -34,7 +34,6 @@ const char *session_pin_text(unsigned int pin)
 		[PIN_TEMPORARY] = "The session has temporary objects.",
 		[PIN_CURSOR] = "The session has a cursor WITH HOLD.",
 		[PIN_LIBRARY] = "The session has executed LOAD.",
-		[PIN_ROW_TYPE] = "The session has used a composite type as a parameter or result.",
 		[PIN_SIZE] = "The session's settings and prepared statements are too large.",
 		[PIN_PIPELINED_COPY] = "The session has sent a statement between COPY FROM STDIN and its Sync.",
 		[PIN_LOCAL_ROWS] = "The session has written to an unlogged or local table.",

@@ -23,7 +23,6 @@ enum report_kind
 	REPORT_TCP_SETTINGS = 'k',
 	REPORT_IDENTITY = 'i', /* the OIDs of the session's database and role, during the login */
 	REPORT_FLUSHED = 'f',  /* a backend that served the client directly would have flushed here too */
-	REPORT_TRANSFER = 'w', /* it is time to log in at the successor */
 	REPORT_SYNCED =
 		'z', /* the backend has ended a request that only prepared statements, without a Sync from the client */
 	REPORT_RECORD = 's', /* a part of the session's state */
@@ -46,8 +45,7 @@ enum session_pin
 	PIN_TEMPORARY,
 	PIN_CURSOR,
 	PIN_LIBRARY,
-	PIN_ROW_TYPE,
-	PIN_SIZE,
+	PIN_SIZE = 8,
 	PIN_PIPELINED_COPY,
 	PIN_LOCAL_ROWS,
 	PIN_SEED,
@@ -165,7 +163,7 @@ struct conversation
 		char report[1 + CONVERSATION_TAG_MAX + 1]; /* the beginning of the current one */
 		size_t report_bytes;
 		bool holds_reply;
-		bool reports_flushes; /* false for release 0.6.0, a case that 0.9.0 can delete */
+		bool reports_flushes; /* it has sent a REPORT_FLUSHED */
 		bool is_parked;
 		char lost_sqlstate[6];
 	} backend;

@@ -23,9 +23,7 @@ static bool changes_only_its_key(const struct operation *operation)
 	/* A grant or a revoke can change the outcome of any read. */
 	if (operation_changes_policy(operation))
 		return false;
-	if (operation_is_of_tables(operation) || operation_type(operation)->family == FAMILY_STEPS)
-		return operation->value_kind != VALUE_SQL;
-	return operation_is_on_one_key(operation);
+	return operation_is_on_one_key(operation) || operation->kind == OPERATION_STATEMENT;
 }
 
 /* Returns false if the operation may change any key. */

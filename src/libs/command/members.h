@@ -26,6 +26,9 @@
 #include "libs/command/command.h"
 #include "paxos/paxos.h"
 
+/* The commands of physical mode's control state are puts of such keys in MEMBERS_PARTITION, which mean nothing to apply. */
+#define CONTROL_KEY_PREFIX "physical/"
+
 #define MEMBERS_PARTITION "paxoskv:cluster"
 #define MEMBERS_KEY_MAX 32
 #define MEMBERS_VALUE_MAX (32 + PAXOS_ADDRESS_MAX + 32 + PAXOS_REASON_MAX + 16)
@@ -152,7 +155,7 @@ struct plan_view
 	bool outdated;
 	/* G6: the member that was silent for so long that an empty server may have its place; 0: none */
 	uint32_t replace;
-	bool needs_primary;  /* M34: primary mode is in use */
+	bool needs_primary;  /* M34: in physical mode */
 	uint32_t primary_id; /* M34: the holder of the term; 0: none */
 	uint32_t preferred;  /* G8: the voter whose turn it is to take over; 0: none */
 };

@@ -101,7 +101,6 @@ enum operation_branch
  * command's rows locked (W4), and 1 flags.
  */
 #define PRECONDITION_BASE_BYTES 17
-#define PRECONDITION_BASE_SLOT_AT 8
 #define PRECONDITION_BASE_FLAGS_AT 16
 #define BASE_SKIPS_FOREIGN_KEYS 1u /* the origin ran with session_replication_role = replica */
 #define SEQUENCE_NUMBER_BYTES 8

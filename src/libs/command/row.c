@@ -7,12 +7,8 @@
 
 #include "base/bytes.h"
 
-/* Kinds of hashed bytes, beside those of outcome.c; on disk by way of the state's hash, so they never change. */
-enum
-{
-	HASH_TABLE = 16,
-	HASH_DEFINITION
-};
+/* A kind of hashed bytes, beside those of outcome.c; on disk by way of the state's hash, so it never changes. */
+#define HASH_DEFINITION 17
 
 void row_put_column(uint8_t at[ROW_COLUMN_BYTES], enum row_format format, uint32_t length)
 {
@@ -105,38 +101,6 @@ size_t row_write_text(const char *bytes, char *text)
 	}
 	*at++ = ')';
 	return (size_t) (at - text);
-}
-
-static bool is_same_column(struct row_column a, struct row_column b)
-{
-	return a.format == b.format && a.length == b.length &&
-		   (a.length == 0 || memcmp(a.bytes, b.bytes, a.length) == 0);
-}
-
-uint32_t row_trim_added(char *bytes, const char *added)
-{
-	struct row_reader row = row_open(bytes);
-	struct row_reader defaults = row_open(added);
-	const uint8_t *end = row.next;
-	uint16_t kept = 0;
-
-	for (uint16_t i = 0; i < row.n_columns; i++)
-	{
-		struct row_column column = row_next(&row);
-
-		if (i + defaults.n_columns >= row.n_columns && is_same_column(column, row_next(&defaults)))
-			continue;
-		kept = (uint16_t) (i + 1);
-		end = row.next;
-	}
-	put_u16((uint8_t *) bytes, kept);
-	return (uint32_t) (end - (const uint8_t *) bytes);
-}
-
-/* Equal rows of two tables hash differently. */
-struct state_hash row_hash(const char *table, uint32_t table_length, const char *bytes, uint32_t length)
-{
-	return state_hash_bytes(state_hash_bytes(HASH_TABLE, table, table_length).low, bytes, length);
 }
 
 struct state_hash definition_hash(uint64_t slot, const char *sql, uint32_t length)

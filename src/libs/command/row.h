@@ -55,15 +55,7 @@ struct row_column row_next(struct row_reader *reader);
 #define ROW_TEXT_MAX(length) (2 * (size_t) (length) + 2)
 size_t row_write_text(const char *bytes, char *text);
 
-/*
- * W23: "added" is a row with the values that a table's last columns had when they were added.  This drops the trailing columns
- * of a row that still have these values, so that the row hashes as it did before.  Returns its new length.
- */
-uint32_t row_trim_added(char *bytes, const char *added);
-
-/* What counts in the state's hash of a row, all of whose columns are written out; table: its name. */
-struct state_hash row_hash(const char *table, uint32_t table_length, const char *bytes, uint32_t length);
-/* Likewise of a definition, the one of that slot. */
+/* What a definition, the one of that slot, counts in the state's hash. */
 struct state_hash definition_hash(uint64_t slot, const char *sql, uint32_t length);
 
 #endif /* PAXOSKV_COMMAND_ROW_H */

@@ -15,7 +15,7 @@ void snapshot_put_request(uint8_t bytes[SNAPSHOT_REQUEST_BYTES], uint64_t slot)
 {
 	memcpy(bytes, magic, sizeof(magic));
 	put_u32(bytes + 8, SNAPSHOT_VERSION);
-	put_u32(bytes + 12, SNAPSHOT_WANTS_DUMP);
+	put_u32(bytes + 12, 0);
 	put_u64(bytes + 16, slot);
 }
 

@@ -17,7 +17,7 @@
  *	 'D' in version 2, any number: a definition in schema "replicated": 8 slot, its text; in their order
  *	 'T' in version 2, any number: a replicated table: 8 rows, 8 slot of its last change, 16 hash, its name.  Its rows follow
  *		 as 'R' with the number SNAPSHOT_REPLICATED: each 4 length, its bytes (command/row.h).  The 'T' has the table number
- *		 SNAPSHOT_HASHED_OTHERWISE if the hash is of another text than the rows have here (W12)
+ *		 1 if the hash is of another text than the rows have here (W12)
  *	 'd' in version 3, among the 'D': a definition of table format 2: 8 slot, 4 length and bytes of its inputs
  *		 (command/ddl_inputs.h), its text
  *	 'A' in version 3, right after a 'T' whose table has them: the values that its last columns were added with (W23)
@@ -48,11 +48,6 @@
 #define SNAPSHOT_VERSION_WITH_FORMAT_2 3
 /* The table's number in chunks of replicated rows. */
 #define SNAPSHOT_REPLICATED 255
-#define SNAPSHOT_HASHED_OTHERWISE 1
-/* The table's number in the CHUNK_STEPS of "paxosctl restore --skip-failed-ddl".  It is never stored. */
-#define SNAPSHOT_SKIP_ERRORS 1
-/* Without this flag in the request, release 0.5.0 would send a DDL history.  It can be deleted in 0.9.0. */
-#define SNAPSHOT_WANTS_DUMP 1u
 #define SNAPSHOT_REQUEST_BYTES 24
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
 /* Rows are gathered up to about this. */

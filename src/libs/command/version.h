@@ -2,7 +2,7 @@
  * version.h - the versions of nodes, and the version of the cluster (X7).  Pure.
  *
  * Version N is release 0.N.0.  A node announces its version in its features.  The cluster's version is the highest N for which
- * MEMBERS_PARTITION has a key "version/<N>", or VERSION_OLDEST.  These keys are never deleted, so it cannot go back.
+ * MEMBERS_PARTITION has a key "version/<N>", or VERSION_INITIAL.  These keys are never deleted, so it cannot go back.
  */
 #ifndef PAXOSKV_COMMAND_VERSION_H
 #define PAXOSKV_COMMAND_VERSION_H
@@ -11,24 +11,19 @@
 
 #define VERSION_CURRENT 8u
 /* The oldest version that can run beside this one. */
-#define VERSION_OLDEST 5u
+#define VERSION_OLDEST 7u
+/* The version of a cluster that has no such key yet. */
+#define VERSION_INITIAL 5u
 /* From this version on, the standbys of physical mode keep the cluster version with their control state. */
 #define VERSION_ON_STANDBYS 7u
 #define VERSION_PREFIX "version/"
 
-/*
- * Release 0.5.0 announces no version, but one bit for each of its features, and requires those bits of its peers.  They can be deleted
- * in 0.9.0, once 0.5.0 is no longer a peer.
- */
-#define FEATURES_OF_VERSION_5 UINT64_C(0x73DD)
 #define FEATURE_VERSION(version) ((uint64_t) (version) << 48)
 
-/* Returns 0 for a release before 0.5.0. */
+/* Returns 0 for a release before 0.6.0. */
 static inline uint32_t version_in_features(uint64_t features)
 {
-	uint32_t version = (uint8_t) (features >> 48);
-
-	return version == 0 && (features & FEATURES_OF_VERSION_5) == FEATURES_OF_VERSION_5 ? 5 : version;
+	return (uint8_t) (features >> 48);
 }
 
 #endif /* PAXOSKV_COMMAND_VERSION_H */

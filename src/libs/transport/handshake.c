@@ -71,10 +71,8 @@ static const struct
 								 "this node's certificate does not match its host name"},
 	[REFUSE_CERTIFICATE_BAD] = {"has a certificate that OpenSSL does not accept",
 								"OpenSSL on the refusing node does not accept this node's certificate"},
-	[REFUSE_OLD_RELEASE] = {"runs paxoskv older than 0.5.0; upgrade all nodes to 0.5.0 first, "
-							"or stop all nodes and upgrade them together",
-							"this node runs paxoskv older than 0.5.0; upgrade all nodes to 0.5.0 first, "
-							"or stop all nodes and upgrade them together"},
+	[REFUSE_OLD_RELEASE] = {"runs paxoskv older than 0.7.0; upgrade all nodes to 0.7.0 first",
+							"this node runs paxoskv older than 0.7.0; upgrade all nodes to 0.7.0 first"},
 	[REFUSE_CLUSTER_VERSION] = {"runs paxoskv older than the cluster version; upgrade that node",
 								"this node runs paxoskv older than the cluster version; upgrade this node"},
 };
@@ -111,7 +109,6 @@ void handshake_begin(struct handshake *h, const struct handshake_self *self, uin
 	hello.challenge.len = HANDSHAKE_CHALLENGE_BYTES;
 	hello.challenge.data = (uint8_t *) challenge;
 	hello.purpose = purpose;
-	hello.takes_streams = hello.lists_secrets = true; /* for 0.5.0; 0.9.0 can leave them out */
 	hello.election_timeout_ms = self->election_timeout_ms;
 	hello.epoch = self->epoch;
 	hello.features = self->features;

@@ -94,7 +94,7 @@ struct backlog_report
 	char partition[48]; /* truncated if necessary */
 };
 
-/* For paxos_health().  All zero from version 0.5.0. */
+/* For paxos_health(). */
 struct state_details
 {
 	/* In seconds since 1970, or 0 if there is no such certificate. */

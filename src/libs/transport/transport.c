@@ -93,7 +93,7 @@ static void introduce(struct transport *t)
 	t->self.run = o->run;
 	t->self.nonce = o->nonce;
 	t->self.election_timeout_ms = o->election_timeout_ms;
-	t->self.features = o->features | TRANSPORT_RELAYS;
+	t->self.features = o->features;
 	t->self.joins = o->joins;
 	memcpy(t->self.address, o->address, sizeof(t->self.address));
 }

@@ -33,9 +33,6 @@
 #include "libs/transport/state_message.h"
 #include "libs/transport/tls.h"
 
-/* Release 0.5.0 relays messages only for peers that announce this feature.  It can be deleted in 0.9.0. */
-#define TRANSPORT_RELAYS (UINT64_C(1) << 62)
-
 /* Members of a transport, at most. */
 #define TRANSPORT_MAX_PEERS PAXOS_MAX_MEMBERS
 #define TRANSPORT_MAX_LISTEN 4

@@ -36,10 +36,6 @@ static bool is_intact(Form_pg_authid role)
 		   strcmp(verifier, VERIFIER) == 0;
 }
 
-/*
- * This bypasses the utility hook, which would wait for the first paxos_replicate() to commit.  The other nodes could not relay to this one
- * meanwhile, and it would hand over to a node that does not have the data.
- */
 void relay_role_maintain(void)
 {
 	HeapTuple tuple = SearchSysCacheCopy1(AUTHNAME, CStringGetDatum(RELAY_ROLE));
@@ -77,9 +73,8 @@ void forget_early_memberships(void)
 bool is_in_relay_roles(const char *name)
 {
 	/* U24: a standby can serve neither writes nor keys, so by default only superusers stay on it. */
-	bool is_listed = paxoskv_physical && paxoskv_relay_roles[0] == '\0'
-						 ? !superuser_arg(get_role_oid(name, true))
-						 : role_matches_list(name, paxoskv_relay_roles);
+	bool is_listed = paxoskv_relay_roles[0] == '\0' ? !superuser_arg(get_role_oid(name, true))
+													: role_matches_list(name, paxoskv_relay_roles);
 
 	forget_early_memberships();
 	return is_listed;

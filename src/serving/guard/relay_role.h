@@ -17,7 +17,7 @@
 #define RELAY_SALT "paxoskv relay role"
 #define RELAY_SALT_BASE64 "cGF4b3NrdiByZWxheSByb2xl"
 
-/* Creates the role on this node, or restores its attributes.  Needs a transaction, with paxoskv.new_objects = local. */
+/* Creates the role on this node, or restores its attributes.  Needs a transaction. */
 extern void relay_role_maintain(void);
 
 extern bool is_in_relay_roles(const char *name);

@@ -43,7 +43,7 @@ static inline const NodeEvidence *find_node(const Evidence *evidence, uint32 id)
 /* In physical mode nobody streams during a failover, which is no fault of the standbys. */
 static inline bool is_failing_over(const Evidence *evidence)
 {
-	return paxoskv_physical && find_node(evidence, evidence->view.primary_id) == NULL;
+	return find_node(evidence, evidence->view.primary_id) == NULL;
 }
 
 #endif /* PAXOSKV_HEALTH_CHECKER_H */

@@ -8,13 +8,12 @@
 #include "datatype/timestamp.h"
 #include "utils/guc.h"
 
+#include "physical/replay.h"
 #include "serving/health/checker.h"
 #include "serving/health/evidence.h"
 #include "serving/health/health.h"
 #include "serving/health/logins.h"
 #include "serving/health/physical_checks.h"
-#include "serving/term/replicator.h"
-#include "serving/term/term.h"
 #include "store/shared/configuration_board.h"
 #include "store/shared/settings.h"
 
@@ -406,7 +405,7 @@ static const char *why_primary_fails(const Evidence *evidence)
 		return "It does not accept logins or writes.";
 	if ((primary->vitals & VITAL_SERVES_AS_PRIMARY) == 0)
 		return "Its term has expired, is being transferred, or is waiting for replay.";
-	return paxoskv_physical ? NULL : replicator->describe_successor(primary->id).obstacle;
+	return NULL;
 }
 
 static void check_primary(Checker *checker)
@@ -415,7 +414,7 @@ static void check_primary(Checker *checker)
 	const char *remedy =
 		"A failover takes a few seconds. If this persists, fix the other problems, and see the server logs.";
 	uint64 replay_ms = 0;
-	uint32 awaited = paxoskv_physical ? replicator->find_awaited(&replay_ms) : 0;
+	uint32 awaited = replay_find_awaited(&replay_ms);
 	const char *why;
 
 	if (id == 0 && replay_ms > 0)
@@ -453,21 +452,13 @@ static const char *physical_obstacle(const NodeEvidence *node)
 const char *health_obstacle(uint32 node_id)
 {
 	NodeEvidence node = evidence_recall(node_id);
-	Successor successor = paxoskv_physical ? (Successor){.failover_obstacle = physical_obstacle(&node)}
-										   : replicator->describe_successor(node_id);
-	uint32 vitals = node.vitals;
+	const char *obstacle = physical_obstacle(&node);
 
-	if (successor.failover_obstacle != NULL)
-		return successor.failover_obstacle;
-	if ((vitals & CANNOT_SERVE) != 0)
+	if (obstacle != NULL)
+		return obstacle;
+	if ((node.vitals & CANNOT_SERVE) != 0)
 		return "It does not accept logins or writes.";
-	if (successor.slots_obstacle != NULL)
-		return successor.slots_obstacle;
-	if ((vitals & VITAL_READ_ONLY) != 0)
-		return "Its sessions are read-only by default.";
-	if ((vitals & VITAL_BUILDS_UNIQUE_INDEX) != 0)
-		return "It is building a unique index.";
-	return successor.lacks_relay ? "No other secondary can relay sessions to it." : NULL;
+	return (node.vitals & VITAL_READ_ONLY) != 0 ? "Its sessions are read-only by default." : NULL;
 }
 
 static void check_successor(Checker *checker)
@@ -509,11 +500,6 @@ static void check_room_for_sessions(Checker *checker)
 			   "Increase max_connections, and restart that node.");
 }
 
-static void check_in_engine(Checker *checker)
-{
-	replicator->check_health(checker);
-}
-
 static void check_logins(Checker *checker)
 {
 	health_check_logins(&checker->health, checker->evidence, checker->check);
@@ -528,14 +514,12 @@ typedef enum Scope
 	EACH_LIVE_MEMBER
 } Scope;
 
-/* Each includes those before it, except that the last two exclude each other. */
+/* Each includes those before it. */
 typedef enum Requirement
 {
 	ALWAYS,
 	IF_CURRENT, /* as check_service() has found */
-	WITH_TERM,
-	IN_PRIMARY_MODE,
-	IN_PHYSICAL_MODE
+	WITH_TERM   /* only physical mode has one */
 } Requirement;
 
 static const struct
@@ -547,29 +531,23 @@ static const struct
 } checks[] = {
 	{"service", check_service, ONCE, ALWAYS},
 	{"primary", check_primary, ONCE, WITH_TERM},
-	{"database", check_in_engine, ONCE, IN_PRIMARY_MODE},
 	{"node", check_member, EACH_MEMBER, ALWAYS},
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
-	{"standby", check_standby, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
-	{"copy", check_copy, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
+	{"standby", check_standby, EACH_LIVE_MEMBER, WITH_TERM},
+	{"copy", check_copy, EACH_LIVE_MEMBER, WITH_TERM},
 	{"login", check_logins, ONCE, ALWAYS},
-	{"failover", check_failover_time, ONCE, IN_PHYSICAL_MODE},
-	{"archiving", check_archiving, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
-	{"retained_wal", check_retained_wal, EACH_MEMBER, IN_PHYSICAL_MODE},
-	{"slots", check_slots, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
-	{"release", check_release, EACH_LIVE_MEMBER, IN_PHYSICAL_MODE},
+	{"failover", check_failover_time, ONCE, WITH_TERM},
+	{"archiving", check_archiving, EACH_LIVE_MEMBER, WITH_TERM},
+	{"retained_wal", check_retained_wal, EACH_MEMBER, WITH_TERM},
+	{"slots", check_slots, EACH_LIVE_MEMBER, WITH_TERM},
+	{"release", check_release, EACH_LIVE_MEMBER, WITH_TERM},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},
 	{"expiry", check_expired_keys, ONCE, IF_CURRENT},
 	{"history", check_histories, ONCE, IF_CURRENT},
 	{"successor", check_successor, ONCE, WITH_TERM},
-	{"version", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
-	{"replay", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
-	{"relay", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"relay_roles", check_relay_roles, EACH_LIVE_MEMBER, WITH_TERM},
-	{"relay_roles", check_in_engine, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"connections", check_room_for_sessions, EACH_LIVE_MEMBER, WITH_TERM},
-	{"copies", check_in_engine, ONCE, IN_PRIMARY_MODE},
 	{"configuration", check_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_shared_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_restart, EACH_LIVE_MEMBER, IF_CURRENT},
@@ -585,8 +563,7 @@ Health health_of_cluster(void)
 	for (int i = 0; i < (int) lengthof(checks); i++)
 	{
 		if ((checks[i].requirement >= IF_CURRENT && !checker.health.is_current) ||
-			(checks[i].requirement >= WITH_TERM && evidence->view.term == 0) ||
-			checks[i].requirement == (paxoskv_physical ? IN_PRIMARY_MODE : IN_PHYSICAL_MODE))
+			(checks[i].requirement >= WITH_TERM && evidence->view.term == 0))
 			continue;
 		checker.check = checks[i].name;
 		for (int k = 0; k < (checks[i].scope == ONCE ? 1 : evidence->n_nodes); k++)

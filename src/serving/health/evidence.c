@@ -3,15 +3,10 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xlog.h"
-#include "catalog/pg_db_role_setting.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
-#include "utils/array.h"
-#include "utils/builtins.h"
 #include "utils/rel.h"
 
 #include "pg_compat.h"
@@ -74,7 +69,7 @@ static NodeEvidence read_answer(uint32 node_id, uint64 asked, uint64 *log_end)
 		node.connections = state->connections;
 		node.connection_limit = state->connection_limit;
 		node.details = state->details;
-		if ((state->vitals & VITAL_TELLS_CONFIGURATION) != 0 && state->configuration[0] != '\0')
+		if (state->configuration[0] != '\0')
 			node.configuration = to_ascii(pstrdup(state->configuration));
 		if (log_end != NULL && *log_end == 0)
 			*log_end = board->log_end;
@@ -90,8 +85,7 @@ NodeEvidence evidence_recall(uint32 node_id)
 {
 	NodeEvidence node = read_answer(node_id, 0, NULL);
 
-	if (paxoskv_physical)
-		node.wal = replicator->describe_member(node_id, node.vitals);
+	node.wal = condition_of_member(node_id, node.vitals);
 	return node;
 }
 
@@ -143,57 +137,6 @@ static void ask_members(Evidence *evidence)
 		evidence->quorums = quorums_of(&members->config);
 }
 
-/* Returns false if this row of pg_db_role_setting does not have the setting. */
-static bool find_read_only_setting(Relation catalog, HeapTuple tuple, bool *is_on)
-{
-	static const char prefix[] = "default_transaction_read_only=";
-	bool is_null;
-	Datum value = heap_getattr(tuple, Anum_pg_db_role_setting_setconfig, RelationGetDescr(catalog), &is_null);
-	ArrayIterator settings;
-
-	if (is_null)
-		return false;
-	settings = array_create_iterator(DatumGetArrayTypeP(value), 0, NULL);
-	while (array_iterate(settings, &value, &is_null))
-	{
-		const char *setting = is_null ? "" : TextDatumGetCString(value);
-
-		if (pg_strncasecmp(setting, prefix, strlen(prefix)) == 0)
-			return parse_bool(setting + strlen(prefix), is_on);
-	}
-	return false;
-}
-
-bool evidence_database_is_read_only(void)
-{
-	bool is_read_only = false;
-	bool has_exception = false;
-	Relation catalog;
-	SysScanDesc scan;
-	HeapTuple tuple;
-
-	if (!ConditionalLockRelationOid(DbRoleSettingRelationId, AccessShareLock))
-		return false;
-	catalog = table_open(DbRoleSettingRelationId, NoLock);
-	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		Form_pg_db_role_setting row = (Form_pg_db_role_setting) GETSTRUCT(tuple);
-		bool is_on;
-
-		if ((OidIsValid(row->setdatabase) && row->setdatabase != MyDatabaseId) ||
-			!find_read_only_setting(catalog, tuple, &is_on))
-			continue;
-		if (OidIsValid(row->setrole))
-			has_exception |= !is_on && !superuser_arg(row->setrole);
-		else if (OidIsValid(row->setdatabase))
-			is_read_only = is_on;
-	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return is_read_only && !has_exception;
-}
-
 Evidence *evidence_gather(void)
 {
 	Evidence *evidence = palloc0(sizeof(Evidence));
@@ -212,6 +155,6 @@ Evidence *evidence_gather(void)
 	if (evidence->can_read_keys)
 		client_read_node_options(&evidence->status);
 	for (NodeEvidence *node = evidence->nodes; node < evidence->nodes + evidence->n_nodes; node++)
-		node->wal = replicator->describe_member(node->id, node->vitals);
+		node->wal = condition_of_member(node->id, node->vitals);
 	return evidence;
 }

@@ -7,7 +7,7 @@
 #include "postgres.h"
 
 #include "paxos/quorum.h"
-#include "serving/term/replicator.h"
+#include "physical/condition.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
 
@@ -34,15 +34,13 @@ typedef struct Evidence
 	bool has_committed; /* that slot has been chosen */
 	bool can_read_keys;
 	struct quorums quorums;
-	TermView view; /* in physical mode, only the latest term and its primary */
+	TermView view; /* only the latest term and its primary */
 	int n_nodes;   /* without those that are leaving */
 	NodeEvidence nodes[PAXOS_MAX_MEMBERS];
 } Evidence;
 
 extern Evidence *evidence_gather(void);
-/* Returns what the node has last reported, without asking it.  The result has no status. */
+/* Returns what the node has last reported in physical mode, without asking it.  The result has no status. */
 extern NodeEvidence evidence_recall(uint32 node_id);
-/* Whether ALTER DATABASE has made sessions read-only, and no ordinary role overrides that.  False if the catalog is locked. */
-extern bool evidence_database_is_read_only(void);
 
 #endif /* PAXOSKV_HEALTH_EVIDENCE_H */

@@ -7,6 +7,7 @@
 #include "funcapi.h"
 
 #include "pg_compat.h"
+#include "physical/replay.h"
 #include "serving/health/evidence.h"
 #include "store/api/result.h"
 #include "store/client/errors.h"
@@ -74,12 +75,9 @@ static void add_if_known(RowBuilder *row, bool is_known, uint64 value)
 static void add_replay_lag(RowBuilder *row, const MemberStatus *status)
 {
 	NodeEvidence node = evidence_recall(status->node_id);
-	Successor successor = {.has_lag = node.wal.state == MEMBER_STREAMING || node.wal.state == MEMBER_PRIMARY,
-						   .lag_ms = node.details.replay_lag_ms};
 
-	if (!paxoskv_physical)
-		successor = status->connected ? replicator->describe_successor(node.id) : (Successor){0};
-	add_if_known(row, successor.has_lag, successor.lag_ms);
+	add_if_known(row, node.wal.state == MEMBER_STREAMING || node.wal.state == MEMBER_PRIMARY,
+				 node.details.replay_lag_ms);
 }
 
 Datum paxoskv_read_successors(PG_FUNCTION_ARGS)
@@ -152,7 +150,7 @@ Datum paxoskv_read_stat_failover(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	if (!paxoskv_physical || primary_board == NULL)
 		PG_RETURN_NULL();
-	awaited = replicator->find_awaited(&replay_ms);
+	awaited = replay_find_awaited(&replay_ms);
 	add_if_known(&row, awaited != 0, paxoskv_primary_timeout + replay_ms);
 	add_if_known(&row, awaited != 0, replay_ms);
 	row_add_int32_or_null(&row, awaited);
@@ -167,10 +165,7 @@ static const char *why_pinned(PrimaryBackend *backend)
 
 	if (pg_atomic_read_u32(&backend->phase) != SESSION_FIXED)
 		return pin != PIN_NONE && pin != PIN_UNREPORTED ? session_pin_text(pin) : NULL;
-	if (pg_atomic_read_u32(&backend->relay_node) != 0)
-		return "The relaying node's version of paxoskv cannot move sessions.";
-	return "The session's role is local or not in paxoskv.relay_roles, or it has connected with "
-		   "paxoskv.relay=off.";
+	return "The session's role is not in paxoskv.relay_roles, or it has connected with paxoskv.relay=off.";
 }
 
 Datum paxoskv_read_pins(PG_FUNCTION_ARGS)

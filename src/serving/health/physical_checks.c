@@ -7,8 +7,8 @@
 #include "access/twophase.h"
 #include "utils/builtins.h"
 
+#include "physical/replay.h"
 #include "serving/health/physical_checks.h"
-#include "serving/term/replicator.h"
 
 static const struct
 {
@@ -87,7 +87,7 @@ const char *health_describe_backlog(uint32 node_id)
 void check_failover_time(Checker *checker)
 {
 	uint64 replay_ms;
-	uint32 awaited = replicator->find_awaited(&replay_ms);
+	uint32 awaited = replay_find_awaited(&replay_ms);
 
 	if (replay_ms >= REPLAY_LAG_MS && !is_failing_over(checker->evidence))
 		health_add(

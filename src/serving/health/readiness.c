@@ -10,12 +10,13 @@
 #include "tcop/pquery.h"
 #include "utils/guc.h"
 
+#include "physical/freshness.h"
 #include "serving/health/health.h"
 #include "serving/health/readiness.h"
-#include "serving/term/replicator.h"
 #include "store/client/client.h"
 #include "store/client/request.h"
 #include "store/shared/clock.h"
+#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
@@ -39,11 +40,9 @@ static const char *show_readiness(void)
 	if (primary_active_term() != 0)
 		return "primary";
 	if (paxoskv_physical)
-		return RecoveryInProgress() && replicator->is_within_lag_bound() ? "standby" : "unready";
+		return RecoveryInProgress() && freshness_is_within_bound() ? "standby" : "unready";
 	if (!client_try_sync(clock_ms() + health_patience_ms()))
 		return "unready";
-	if (pg_atomic_read_u64(&primary_board->term) != 0)
-		return "standby";
 	return is_leader() ? "leader" : "follower";
 }
 

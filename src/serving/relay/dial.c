@@ -76,10 +76,9 @@ static char *hba_hint(const Link *link)
 
 	if (getsockname(link->socket, (struct sockaddr *) &own, &length) == 0)
 		(void) pg_getnameinfo_all(&own, (int) length, host, sizeof(host), NULL, 0, NI_NUMERICHOST);
-	return psprintf("Add the line \"host all %s %s/%d scram-sha-256\" at the top of pg_hba.conf on %s "
+	return psprintf("Add the line \"host all %s %s/%d scram-sha-256\" at the top of pg_hba.conf on all "
 					"nodes, and reload their configuration.",
-					RELAY_ROLE, host, own.ss_family == AF_INET6 ? 128 : 32,
-					paxoskv_physical ? "all" : "the other");
+					RELAY_ROLE, host, own.ss_family == AF_INET6 ? 128 : 32);
 }
 
 /* Class 57 means that the server is starting or stopping, or is not the primary.  The client sees other errors as they are. */

@@ -13,7 +13,7 @@
 /*
  * Makes one attempt, for a link whose term and deadline are set.  On success the link is open, and the client has been sent the
  * primary's greeting up to ReadyForQuery.  Otherwise it returns false with link->failure, unless the primary has refused the client
- * itself, which ends the process.  A worker can call this with a claim for PROBE_TERM, and a view that names any member.
+ * itself, which ends the process.  A worker can call this with a claim that has a request, and a view that names any member.
  */
 extern bool dial_primary(Link *link, const TermView *view, const Claim *claim);
 /*

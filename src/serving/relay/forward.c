@@ -201,13 +201,9 @@ void forward_process_interrupts(void)
 static bool has_waited_for_last_replies(Relay *relay, bool is_active)
 {
 	bool can_move = relay->link->status.ticket != 0;
-	TermView view;
 
 	if (!link_term_has_ended(relay->link))
 		return false;
-	/* The caller of a transfer only gets its reply when the successor serves. */
-	view = primary_read_view();
-	is_active |= (view.successor != 0 || view.is_starting) && term_node_is_live(relay->primary_id);
 	if (relay->end_ms == 0 || (is_active && can_move))
 		relay->end_ms =
 			clock_ms() + (can_move && term_node_is_live(relay->primary_id) ? LAST_REPLIES_OF_LIVE_NODE_MS
@@ -234,8 +230,6 @@ static ForwardEnd copy_until_end(Relay *relay, MemoryContext memory)
 		if (relay->ends_at_rest && conversation_is_at_rest(relay->talk) &&
 			saved_state_unnamed(&length) == NULL)
 			return FORWARD_AT_REST;
-		if (saved_state_expects_transfer && !relay->up.has_ended && !relay->talk->has_quit)
-			return FORWARD_TRANSFER;
 		wait_for_events(relay);
 	}
 }

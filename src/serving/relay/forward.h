@@ -13,8 +13,7 @@ typedef enum ForwardEnd
 {
 	FORWARD_CLOSED, /* the backend has closed the connection */
 	FORWARD_TERM_ENDED,
-	FORWARD_TRANSFER, /* one is coming; call again afterwards */
-	FORWARD_AT_REST   /* the backend is on this node, and the relay could take its place */
+	FORWARD_AT_REST /* the backend is on this node, and the relay could take its place */
 } ForwardEnd;
 
 /* The process exits if the session ends in an ordinary way.  Must be called outside a transaction, with cancel interrupts held. */

@@ -30,7 +30,8 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "serving/term/replicator.h"
+#include "physical/node_file.h"
+#include "physical/receiver.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
 #include "serving/relay/gate.h"
@@ -41,7 +42,6 @@
 
 /* A node that is further behind sends the client on, which is faster than waiting. */
 #define CATCH_UP_MS 1000
-#define BEHIND "It has not yet replayed all changes of roles."
 #define MAY_BE_OUTDATED "The login has failed, but this node may not have the current roles and passwords."
 
 static const char *password_hash = "";
@@ -67,24 +67,6 @@ char *hash_password(const char *role)
 bool is_password_method(int method)
 {
 	return method == uaPassword || method == uaMD5 || method == uaSCRAM;
-}
-
-/*
- * Local roles of two nodes are different roles, even if they have the same name.  The exception is the bootstrap superuser, who
- * can read the node's credentials anyway.
- */
-void require_shared_role(const char *name, bool is_bootstrap_superuser)
-{
-	if (is_bootstrap_superuser ? GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID
-							   : replicator->role_is_shared(name))
-		return;
-	if (primary_active_term() == 0 && (primary_has_backlog() || primary_cannot_replay()))
-		gate_refuse(BEHIND);
-	ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
-					errmsg("cannot relay a session of role \"%s\", which is local to node %d", name,
-						   paxoskv_node_id),
-					errhint("To replicate the role, grant it USAGE on a replicated schema, on the primary. "
-							"To stay on this node, connect with the option paxoskv.relay=off.")));
 }
 
 /*
@@ -121,9 +103,8 @@ static bool may_connect(Oid role)
 
 	/* U21: a standby may not have replayed CREATE DATABASE yet. */
 	if (!OidIsValid(database))
-		return !paxoskv_physical;
-	if (!is_inline ||
-		(!OidIsValid(MyDatabaseId) && !paxoskv_physical && database != paxos_shared->database_oid))
+		return false;
+	if (!is_inline)
 		return true;
 	result = compat_database_aclcheck(database, role, ACL_CONNECT);
 	forget_early_memberships();
@@ -148,7 +129,7 @@ static bool may_log_in(const char *name)
 void gate_begin_wait(void)
 {
 	InvalidateCatalogSnapshot();
-	if (!paxoskv_physical || !RecoveryInProgress() || IsNormalProcessingMode())
+	if (!RecoveryInProgress() || IsNormalProcessingMode())
 		return;
 	MyProc->xmin = InvalidTransactionId;
 	compat_local_transaction_id(MyProc) = InvalidLocalTransactionId;
@@ -169,19 +150,6 @@ void gate_end_wait(void)
 
 /* ---------------------------------------------------------------- what this node knows */
 
-/* Until the apply worker has started, only the tables can tell. */
-bool is_primary_mode(void)
-{
-	if (pg_atomic_read_u32(&primary_board->is_loaded) != 0)
-		return pg_atomic_read_u64(&primary_board->term) != 0;
-	return replicator != NULL && replicator->has_data();
-}
-
-static uint64 catch_up_deadline(void)
-{
-	return clock_ms() + (uint64) Max(CATCH_UP_MS, paxoskv_election_timeout);
-}
-
 /* Whether the node belongs to a cluster, or is meant to join one. */
 static bool has_cluster(void)
 {
@@ -199,96 +167,14 @@ static bool may_have_cluster(void)
 
 static bool has_current_roles(void)
 {
-	uint64 deadline = catch_up_deadline();
-	uint64 queued;
+	bool has_caught_up;
 
 	if (primary_active_term() != 0 || !may_have_cluster())
 		return true;
-	if (paxoskv_physical)
-	{
-		bool has_caught_up;
-
-		gate_begin_wait();
-		has_caught_up = replicator->catch_up(deadline);
-		gate_end_wait();
-		return has_caught_up;
-	}
-	if (!client_try_sync(deadline))
-		return false;
-	queued = engines_progress().received_slot;
-	while (engines_progress().replayed_slot < queued && !primary_cannot_replay() &&
-		   request_time_left(deadline) > 0)
-		term_wait_for_change();
-	ConditionVariableCancelSleep();
-	AcceptInvalidationMessages();
-	return engines_progress().replayed_slot >= queued && !primary_cannot_replay();
-}
-
-static void wait_for_start(uint64 deadline)
-{
-	while (pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_STARTING && request_time_left(deadline) > 0)
-		term_wait_for_change();
-	ConditionVariableCancelSleep();
-}
-
-/*
- * Whether the node lacks entries of the log, and cannot apply them in time.  Without a majority, it cannot tell.  A node that refuses
- * calls for any other reason, such as its removal, may not even hear of new entries.
- */
-static bool stays_behind(uint64 deadline)
-{
-	Admission admission;
-
-	wait_for_start(deadline);
-	if (client_try_sync(deadline))
-		return false;
-	admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
-	if (admission != ADMIT)
-		return admission != ADMIT_NO_QUORUM;
-	return pg_atomic_read_u64(&paxos_shared->chosen_slot) > pg_atomic_read_u64(&paxos_shared->applied_slot);
-}
-
-/* A role that was created by hand on a new node may belong to a relayed group in the cluster. */
-static bool may_lack_relayed_group(void)
-{
-	return paxoskv_relay && strchr(paxoskv_relay_roles, '+') != NULL &&
-		   !(is_primary_mode() && replicator->has_data()) &&
-		   !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR);
-}
-
-/* Whether the node has applied the log up to its own admission.  A replacement may have its predecessor's node ID, but not its store ID. */
-static bool has_finished_joining(void)
-{
-	const struct paxos_config *applied = &paxos_shared->members.table_config;
-	bool has_joined;
-
-	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	/* A node that has applied its removal is no longer listed. */
-	has_joined =
-		paxos_shared->members.view.released && applied->epoch >= paxos_shared->members.view.config.epoch;
-	for (uint32 i = 0; i < applied->n_members; i++)
-		has_joined |= paxos_id_equal(&applied->members[i].store_id, &paxos_shared->store_id);
-	LWLockRelease(paxos_shared->status_lock);
-	return has_joined;
-}
-
-/*
- * A node that has finished joining and still knows no term belongs to a cluster that replicated no schema when it last heard from it.  It
- * catches up if it can, but otherwise goes by that, because its server may have an application that does not use paxoskv at all.
- */
-static bool knows_relayed_groups(uint64 deadline)
-{
-	if (may_have_cluster())
-		wait_for_start(deadline);
-	return has_current_roles() || (has_finished_joining() && !is_primary_mode());
-}
-
-/* A superuser has to be able to set up a new cluster. */
-bool gate_is_in_doubt(void)
-{
-	return !is_primary_mode() &&
-		   (superuser_arg(GetAuthenticatedUserId()) ? has_cluster() : may_have_cluster()) &&
-		   !client_try_sync(catch_up_deadline());
+	gate_begin_wait();
+	has_caught_up = receiver_catch_up(clock_ms() + (uint64) Max(CATCH_UP_MS, paxoskv_election_timeout));
+	gate_end_wait();
+	return has_caught_up;
 }
 
 /* U24: apply does not wait for the standbys, so a new primary's tables can lack writes of keys that the session has already seen. */
@@ -296,7 +182,7 @@ void gate_await_keys(void)
 {
 	uint64 slot = pg_atomic_read_u64(&paxos_shared->chosen_slot);
 
-	if (paxoskv_physical && strcmp(MyProcPort->database_name, paxoskv_database) == 0 &&
+	if (strcmp(MyProcPort->database_name, paxoskv_database) == 0 &&
 		!client_try_await_applied(slot, request_deadline()))
 		ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
 						errmsg("terminating connection because the new primary has not applied the log"),
@@ -314,6 +200,14 @@ void gate_refuse(const char *detail)
 					errdetail_internal("%s", detail),
 					errhint("Connect to another node. To administer this one, connect as a local superuser "
 							"with the option paxoskv.relay=off.")));
+}
+
+/* U15: the empty database has none of the cluster's roles, and a client tries its next host only after 57P03. */
+void gate_refuse_if_discarded(const Port *port)
+{
+	if (node_file->is_disowned && port->raddr.addr.ss_family != AF_UNIX &&
+		strcmp(port->user_name, RELAY_ROLE) != 0)
+		gate_refuse("It has discarded its data, and has yet to clone the primary.");
 }
 
 static bool sends_client_on(char type, const char *body)
@@ -362,19 +256,13 @@ static bool hold_back_authentication(char type, const char *body, size_t length)
 	return true;
 }
 
-static bool is_gate_needed(void)
-{
-	return paxoskv_relay_roles[0] != '\0' || pg_atomic_read_u64(&primary_board->term) != 0;
-}
-
 /* PostgreSQL has already used the roles by now, so a node that catches up with DDL only at this point was too late. */
 static bool was_rejected_by_current_roles(const Port *port)
 {
 	const char *verifier = hash_password(port->user_name);
 
 	return get_role_oid(port->user_name, true) == BOOTSTRAP_SUPERUSERID ||
-		   (has_current_roles() && engines_progress().ddl_time < MyStartTimestamp &&
-			strcmp(verifier, hash_password(port->user_name)) == 0);
+		   (has_current_roles() && strcmp(verifier, hash_password(port->user_name)) == 0);
 }
 
 static bool is_rejected_by_hba(const Port *port)
@@ -425,8 +313,8 @@ static bool is_rejected_with_any_encryption(const Port *port)
 /* A line of pg_hba.conf can name a group, and PostgreSQL rejects the others without calling the authentication hook. */
 void gate_correct_rejection(const Port *port, ErrorData *error)
 {
-	if (!is_rejected_by_hba(port) || !is_gate_needed() || !hba_may_name_groups() ||
-		!is_rejected_with_any_encryption(port) || was_rejected_by_current_roles(port))
+	if (!is_rejected_by_hba(port) || !hba_may_name_groups() || !is_rejected_with_any_encryption(port) ||
+		was_rejected_by_current_roles(port))
 		return;
 	error->sqlerrcode = ERRCODE_CANNOT_CONNECT_NOW;
 	error->detail = pstrdup(MAY_BE_OUTDATED);
@@ -436,8 +324,6 @@ void gate_begin(const Port *port, bool is_authenticated)
 {
 	if (is_authenticated && is_password_method(port->hba->auth_method))
 		password_hash = MemoryContextStrdup(TopMemoryContext, hash_password(port->user_name));
-	if (!is_gate_needed())
-		return;
 	replies_set_gate(hold_back_authentication);
 	if (is_authenticated ? may_log_in(port->user_name) || has_current_roles()
 						 : !is_password_method(port->hba->auth_method) || was_rejected_by_current_roles(port))
@@ -452,30 +338,6 @@ void gate_begin(const Port *port, bool is_authenticated)
 const char *gate_password_hash(void)
 {
 	return password_hash;
-}
-
-/* Without a majority, the node goes by what it has applied, so that monitoring and local reads still work. */
-void gate_check_role(void)
-{
-	const char *role = MyProcPort->user_name;
-	uint64 deadline = catch_up_deadline();
-
-	if (may_lack_relayed_group() && !knows_relayed_groups(deadline))
-		gate_refuse("It has not caught up with its cluster, and does not know whether the role is relayed.");
-	if (GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID || primary_active_term() != 0 ||
-		!is_primary_mode() || !replicator->role_is_shared(role))
-		return;
-	/* A node that is behind is the one that most needs to be monitored. */
-	if (stays_behind(deadline) && !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR))
-		gate_refuse("It has not caught up with its cluster.");
-	while (replicator->role_is_stale(role))
-	{
-		if (primary_cannot_replay() || request_time_left(deadline) == 0)
-			gate_refuse(BEHIND);
-		term_wait_for_change();
-	}
-	ConditionVariableCancelSleep();
-	gate_recheck_role();
 }
 
 void gate_recheck_role(void)

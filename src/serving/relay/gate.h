@@ -11,9 +11,6 @@
 
 extern char *hash_password(const char *role);
 extern bool is_password_method(int method);
-extern void require_shared_role(const char *name, bool is_bootstrap_superuser);
-/* Needs a database connection. */
-extern bool is_primary_mode(void);
 
 /* Right after authentication.  From then on, libpq tries its next host after an error with SQLSTATE 57P03. */
 extern void gate_begin(const Port *port, bool is_authenticated);
@@ -22,12 +19,9 @@ extern void gate_correct_rejection(const Port *port, ErrorData *error);
 /* The result of hash_password() at that time, if the client has used a password. */
 extern const char *gate_password_hash(void);
 
-/* These are for the end of the startup transaction.  This one tells whether a node that knows no term may have missed one. */
-extern bool gate_is_in_doubt(void);
-/* Refuses a session that would stay on a secondary, if its role has changed on the primary. */
-extern void gate_check_role(void);
-/* Refuses it if replay has changed the role since authentication. */
+/* At the end of the startup transaction: refuses the session if replay has changed its role since authentication. */
 extern void gate_recheck_role(void);
+extern void gate_refuse_if_discarded(const Port *port);
 pg_noreturn extern void gate_refuse(const char *detail);
 
 /* For a session that has moved here.  Waits until the keys are current, but not beyond paxoskv.commit_timeout, and never fails. */

@@ -3,19 +3,20 @@
  *
  * A session is routed when its startup transaction is about to commit.  By then PostgreSQL has applied everything that this
  * node has to say about the client: pg_hba.conf, LOGIN, CONNECT, connection limits, reserved slots and startup options.  The
- * backend is also visible in pg_stat_activity, and can read which roles are replicated.  No hook runs later.
+ * backend is also visible in pg_stat_activity.  No hook runs later.
  */
 #include "postgres.h"
 
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
+#include "physical/events.h"
 #include "postmaster/postmaster.h"
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
 
 #include "pg_compat.h"
-#include "serving/term/replicator.h"
+#include "physical/readers.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
 #include "serving/relay/dial.h"
@@ -50,13 +51,10 @@ static Claim make_claim(uint64 term)
 				   .authn_id = authn_id != NULL ? authn_id : ""};
 }
 
-/* A local role exists on no other primary. */
 static bool try_run_here(void)
 {
 	Claim claim = make_claim(0);
 
-	if (!claim.is_bootstrap_superuser && !replicator->role_is_shared(claim.role))
-		return term_bind_session();
 	if (!term_bind_movable_session())
 		return false;
 	move_begin_direct(&claim);
@@ -72,7 +70,6 @@ static const char *try_relay(const TermView *view, uint64 deadline)
 	Claim claim = make_claim(view->term);
 	bool is_admitted;
 
-	require_shared_role(claim.role, claim.is_bootstrap_superuser);
 	gate_begin_wait();
 	is_admitted = dial_primary(&link, view, &claim);
 	gate_end_wait();
@@ -81,7 +78,6 @@ static const char *try_relay(const TermView *view, uint64 deadline)
 		move_begin_relayed(&claim, &link, view->primary_id);
 		return NULL;
 	}
-	pg_atomic_write_u32(&primary_board->wants_probe, 1);
 	if (link.hint != NULL)
 		ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
 						errmsg("could not relay the session to the primary, node %u at %s", view->primary_id,
@@ -121,7 +117,7 @@ static void route_to_primary(void)
 
 	primary_note_routed_session();
 	primary_follow_term(true);
-	while (is_primary_mode() && (primary_active_term() == 0 || !try_run_here()))
+	while (primary_active_term() == 0 || !try_run_here())
 	{
 		TermView view = primary_read_view();
 		const char *reason = "The cluster has no primary, or this node cannot reach a majority.";
@@ -140,7 +136,7 @@ static void route_to_primary(void)
 			pause_ms = retry_ms;
 			retry_ms = Min(2 * retry_ms, RETRY_MAX_MS);
 		}
-		/* The term keeper limits a drain, and the handover that follows needs time of its own. */
+		/* The steward limits a drain, and the handover that follows needs time of its own. */
 		if (primary_active_term() != 0)
 			deadline = request_deadline();
 		/* Clients that give up and retry would otherwise fill all connection slots during a failover. */
@@ -161,23 +157,17 @@ static void route_to_primary(void)
 	gate_recheck_role();
 }
 
-/* The default gives way to the client's own startup options. */
-static void stay_on_this_node(bool is_application)
+/* For a relayed role that has connected with paxoskv.relay=off.  The default gives way to the client's own startup options. */
+static void stay_on_this_node(void)
 {
-	bool may_write;
-
 	/* A standby is read-only as it is, and the session may write once that has been promoted. */
-	if (paxoskv_physical && (!is_application || RecoveryInProgress()))
+	if (RecoveryInProgress())
 		return;
 	/* A transfer that is draining the writers may yet be given up, and the session must not stay read-only then. */
-	while (is_application && primary_active_term() != 0 && !term_bind_session())
+	while (primary_active_term() != 0 && !term_bind_session())
 		term_wait_for_change();
 	ConditionVariableCancelSleep();
-	if (is_application && !superuser() && gate_is_in_doubt())
-		may_write = false;
-	else
-		may_write = !is_primary_mode() || (is_application ? term_bind_session() : primary_active_term() != 0);
-	if (!may_write)
+	if (!term_bind_session())
 		SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_DATABASE_USER);
 }
 
@@ -185,7 +175,7 @@ static void stay_on_this_node(bool is_application)
 static void stay_for_reading(void)
 {
 	gate_begin_wait();
-	replicator->begin_reading();
+	readers_begin_session();
 	gate_end_wait();
 	gate_recheck_role();
 	SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_DATABASE_USER);
@@ -193,35 +183,23 @@ static void stay_for_reading(void)
 
 static void route(void)
 {
-	/* The primary checks a relayed session's role itself. */
-	if (!paxoskv_physical && (!paxoskv_relay || !is_in_relay_roles(MyProcPort->user_name)))
-		gate_check_role();
-	if (paxoskv_physical && paxoskv_standby_reads != STANDBY_READS_OFF)
+	if (paxoskv_standby_reads != STANDBY_READS_OFF)
 		stay_for_reading();
-	else if (!paxoskv_relay)
-		stay_on_this_node(is_in_relay_roles(MyProcPort->user_name));
-	else if (is_in_relay_roles(MyProcPort->user_name))
-	{
-		if (gate_is_in_doubt())
-			gate_refuse(
-				"It has not caught up with its cluster, and does not know whether there is a primary.");
+	else if (!is_in_relay_roles(MyProcPort->user_name))
+		return;
+	else if (paxoskv_relay)
 		route_to_primary();
-	}
+	else
+		stay_on_this_node();
 }
 
 /* ---------------------------------------------------------------- hooks */
 
-static bool is_routable(const Port *port)
-{
-	return !am_walsender && (paxoskv_physical ||
-							 (strcmp(port->database_name, paxoskv_database) == 0 && !RecoveryInProgress()));
-}
-
-void relay_client_authenticated(Port *port)
+static void admit(Port *port)
 {
 	bool is_relay = strcmp(port->user_name, RELAY_ROLE) == 0;
 
-	if (is_relay ? !remote_admit(port) : !is_routable(port))
+	if (is_relay ? !remote_admit(port) : am_walsender)
 		return;
 	if (!is_relay)
 		gate_begin(port, true);
@@ -229,21 +207,39 @@ void relay_client_authenticated(Port *port)
 	is_logging_in = true;
 }
 
-void relay_client_rejected(Port *port)
+static bool is_client(const Port *port)
 {
-	if (strcmp(port->user_name, RELAY_ROLE) != 0 && is_routable(port))
+	return !am_walsender && strcmp(port->user_name, RELAY_ROLE) != 0;
+}
+
+void relay_after_authentication(Port *port, int status)
+{
+	if (!paxoskv_physical)
+		return;
+	prober_note_client(port);
+	if (status == STATUS_ERROR && is_client(port))
 		gate_begin(port, false);
+	gate_refuse_if_discarded(port);
+	if (status != STATUS_OK)
+	{
+		physical_login_failed(port->user_name);
+		return;
+	}
+	physical_login_passed(port->user_name);
+	admit(port);
 }
 
 void relay_correct_error(ErrorData *error)
 {
+	if (!paxoskv_physical)
+		return;
 	/* During a login, these can only be conflicts with recovery, which another node may not have. */
-	if (paxoskv_physical && MyProcPort != NULL && IsInitProcessingMode() &&
+	if (MyProcPort != NULL && IsInitProcessingMode() &&
 		(ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK ||
 		 error->sqlerrcode == ERRCODE_DATABASE_DROPPED))
 		error->sqlerrcode = ERRCODE_CANNOT_CONNECT_NOW;
 	if (ClientAuthInProgress && error->sqlerrcode == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION &&
-		IsTransactionState() && strcmp(MyProcPort->user_name, RELAY_ROLE) != 0 && is_routable(MyProcPort))
+		IsTransactionState() && is_client(MyProcPort))
 		gate_correct_rejection(MyProcPort, error);
 }
 

@@ -16,7 +16,6 @@
 #include "utils/ps_status.h"
 #include "utils/timeout.h"
 
-#include "serving/term/replicator.h"
 #include "store/client/port.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
@@ -43,16 +42,12 @@
 #define RENEWALS_OF_LIVE_TERM 3
 /* In units of paxoskv.commit_timeout, as for a transfer. */
 #define MOVE_TIMEOUTS 3
-#define EARLY_LOGIN_MS 500
 #define CRASH_PAUSE_US 50000
 #define CRASH_PROBE_MS 1000
 
 static Claim claim;
 /* The role has changed since this process logged in, so another one has to run the session. */
 static bool is_login_outdated = false;
-/* A login at the successor, during the term of the transfer. */
-static Link spare = {.socket = PGINVALID_SOCKET};
-static uint32 spare_node = 0;
 
 /* These exist while the process is a relay. */
 static MemoryContext relay_memory = NULL;
@@ -221,17 +216,15 @@ static void resolve(Move *move)
 
 /* ---------------------------------------------------------------- finding the next backend */
 
-/* A login goes by names, which may have been given to another role or database since the first.  Returns false until this node can tell. */
-static bool confirm_names(const Move *move)
+/* A login goes by names, which may have been given to another role or database since the first. */
+static void confirm_names(const Move *move)
 {
 	MemoryContext context = CurrentMemoryContext;
 	const char *name;
-	bool is_known;
 	bool is_same;
 	bool is_same_database;
 
 	StartTransactionCommand();
-	is_known = !replicator->role_is_stale(claim.role);
 	AcceptInvalidationMessages();
 	name = GetUserNameFromId(GetAuthenticatedUserId(), true);
 	is_same = name != NULL && strcmp(name, claim.role) == 0;
@@ -242,7 +235,6 @@ static bool confirm_names(const Move *move)
 		end_session(move, "The session's role has been dropped or renamed.");
 	if (!is_same_database)
 		end_session(move, "The session's database has been renamed.");
-	return is_known;
 }
 
 static int resume_flags(void)
@@ -291,44 +283,6 @@ static bool try_bind_here(void)
 	return !is_login_outdated;
 }
 
-/* The session waits meanwhile.  If this fails, it simply logs in after the transfer. */
-static void log_in_early(void)
-{
-	MemoryContext memory =
-		AllocSetContextCreate(CurrentMemoryContext, "paxoskv early login", ALLOCSET_DEFAULT_SIZES);
-	MemoryContext context = MemoryContextSwitchTo(memory);
-	sigjmp_buf *main_loop = PG_exception_stack;
-	TermView view = primary_read_view();
-	Claim early = claim;
-
-	PG_exception_stack = NULL;
-	HOLD_CANCEL_INTERRUPTS();
-	link_close(&spare);
-	spare = (Link){.term = view.term, .deadline = clock_ms() + EARLY_LOGIN_MS, .socket = PGINVALID_SOCKET};
-	spare_node = view.primary_id = view.successor;
-	memcpy(view.address, view.successor_address, sizeof(view.address));
-	early.term = view.term;
-	early.is_early = true;
-	if (pq_flush() == 0 && spare_node != 0 && spare_node != (uint32) paxoskv_node_id)
-		(void) dial_primary(&spare, &view, &early);
-	RESUME_CANCEL_INTERRUPTS();
-	PG_exception_stack = main_loop;
-	MemoryContextSwitchTo(context);
-	MemoryContextDelete(memory);
-}
-
-static bool log_in(const TermView *view)
-{
-	claim.term = view->term;
-	if (spare.socket == PGINVALID_SOCKET || spare_node != view->primary_id)
-		return dial_primary(&backend, view, &claim);
-	spare.term = backend.term;
-	spare.deadline = backend.deadline;
-	backend = spare;
-	spare = (Link){.socket = PGINVALID_SOCKET};
-	return true;
-}
-
 static bool try_dial(const Move *move, const TermView *view)
 {
 	StringInfo state = makeStringInfo();
@@ -342,9 +296,9 @@ static bool try_dial(const Move *move, const TermView *view)
 	/* The role's connection limit must count a session only once. */
 	MyProc->roleId = view->primary_id == (uint32) paxoskv_node_id ? InvalidOid : GetAuthenticatedUserId();
 	backend = (Link){.term = view->term, .deadline = deadline_of(move, view), .socket = PGINVALID_SOCKET};
-	if (!confirm_names(move))
-		return link_fail(&backend, "This node has not yet replayed all changes of roles.");
-	if (log_in(view) && dial_resume(&backend, messages))
+	confirm_names(move);
+	claim.term = view->term;
+	if (dial_primary(&backend, view, &claim) && dial_resume(&backend, messages))
 	{
 		/* The backend would ignore a cancel request while it is idle, so the next attempt passes that on with the state. */
 		if (!QueryCancelPending || !move->is_client_waiting || talk.request.is_canceled)
@@ -352,7 +306,6 @@ static bool try_dial(const Move *move, const TermView *view)
 		link_close(&backend);
 		return link_fail(&backend, "The request was canceled.");
 	}
-	pg_atomic_write_u32(&primary_board->wants_probe, 1);
 	if (backend.hint != NULL)
 		end_session(move, backend.failure);
 	/* If they retried, the sessions of a pool would wait for the slots that they themselves hold. */
@@ -423,7 +376,6 @@ static uint32 move_on(ForwardEnd cause)
 		resolve(&move);
 	saved_state_discard_unconfirmed();
 	primary_id = find_backend(&move);
-	link_close(&spare);
 	MemoryContextSwitchTo(relay_memory);
 	MemoryContextDelete(memory);
 	return primary_id;
@@ -457,15 +409,8 @@ static void report_activity(const char *activity)
 
 static ForwardEnd forward(uint32 primary_id)
 {
-	for (;; log_in_early())
-	{
-		ForwardEnd end = forward_session(&talk, &backend, primary_id,
-										 primary_id == (uint32) paxoskv_node_id && !is_login_outdated);
-
-		saved_state_expects_transfer = false;
-		if (end != FORWARD_TRANSFER)
-			return end;
-	}
+	return forward_session(&talk, &backend, primary_id,
+						   primary_id == (uint32) paxoskv_node_id && !is_login_outdated);
 }
 
 /* Starts with the backend of the login, or with none if primary_id is 0.  Returns when the session is to run in this process. */
@@ -500,7 +445,7 @@ static void relay(uint32 primary_id)
 	while (primary_id != 0)
 	{
 		report_activity(psprintf("relayed to node %u", primary_id));
-		ticket_watch(backend.term, backend.status.ticket);
+		ticket_watch(backend.status.ticket);
 		conversation_attach(&talk, &backend.status);
 		primary_id = move_on(forward(primary_id));
 	}
@@ -547,14 +492,14 @@ static bool await_first_request(void)
 	pgstat_report_activity(is_idle ? STATE_IDLE : STATE_IDLEINTRANSACTION, NULL);
 	while (!is_idle && !replies_wait_for_client(-1))
 		continue;
-	has_request = session_await_request(log_in_early);
+	has_request = session_await_request();
 	disable_timeout(timer, false);
 	return has_request;
 }
 
 static void after_ready(void)
 {
-	while (!(relay_memory != NULL ? await_first_request() : session_await_request(log_in_early)))
+	while (!(relay_memory != NULL ? await_first_request() : session_await_request()))
 		relay(0);
 }
 

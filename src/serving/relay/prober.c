@@ -1,7 +1,7 @@
 /*
  * prober.c - the receiving side of a test login between two nodes (M34, U34).
  *
- * The other node's worker is physical/login_prober.c, or in primary mode frozen/term/relay_prober.c.
+ * The other node's worker is physical/login_prober.c.
  */
 #include "postgres.h"
 
@@ -44,18 +44,6 @@ pg_noreturn static void confirm_login(const List *databases)
 	(void) pq_putmessage(RELAY_MESSAGE, body->data, body->len);
 	(void) pq_flush();
 	proc_exit(0);
-}
-
-/* PostgreSQL exempts superusers from this check. */
-static void check_connection_limit(void)
-{
-	HeapTuple tuple = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
-	int limit = HeapTupleIsValid(tuple) ? ((Form_pg_database) GETSTRUCT(tuple))->datconnlimit : -1;
-
-	if (limit >= 0 && CountDBConnections(MyDatabaseId) > limit)
-		ereport(FATAL, (errcode(ERRCODE_TOO_MANY_CONNECTIONS),
-						errmsg("too many connections for database \"%s\"", paxoskv_database),
-						errhint("Close idle sessions, or increase the database's CONNECTION LIMIT.")));
 }
 
 /* Identifies the rules of pg_hba.conf that apply without and with TLS, because the relay tries both.  Leaves this connection's in the port. */
@@ -149,12 +137,8 @@ static List *find_other_databases(void)
 
 void prober_finish_login(void)
 {
-	if (!is_probed)
-		return;
-	if (paxoskv_physical)
+	if (is_probed)
 		confirm_login(am_walsender ? NIL : find_other_databases());
-	check_connection_limit();
-	confirm_login(NIL);
 }
 
 /* A probe that hung on a locked catalog would keep its connection slot, and its silence could cause a failover. */
@@ -166,23 +150,6 @@ void prober_admit_peer(void)
 
 void prober_note_client(const Port *port)
 {
-	if (paxoskv_physical && port->raddr.addr.ss_family != AF_UNIX)
+	if (port->raddr.addr.ss_family != AF_UNIX)
 		pg_atomic_write_u64(&paxos_shared->state.vitals.connected_ms, clock_ms());
-}
-
-/*
- * Opening the database and loading libraries can fail too.  The relay role may not log in, and an application's role may have no
- * connection to spare, so the probe goes on as the bootstrap superuser, without any option that the other node has sent.
- */
-void prober_admit(Port *port)
-{
-	HeapTuple tuple = SearchSysCacheCopy1(AUTHOID, ObjectIdGetDatum(BOOTSTRAP_SUPERUSERID));
-	Form_pg_authid role = HeapTupleIsValid(tuple) ? (Form_pg_authid) GETSTRUCT(tuple) : NULL;
-
-	if (role == NULL || !role->rolcanlogin)
-		confirm_login(NIL);
-	prober_admit_peer();
-	port->cmdline_options = NULL;
-	port->guc_options = NIL;
-	strlcpy(port->user_name, NameStr(role->rolname), sizeof(RELAY_ROLE));
 }

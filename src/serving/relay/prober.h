@@ -12,8 +12,6 @@
 #define PROBE_MIN_MS 1000
 
 /* Lets the login of an authenticated probe continue.  The process exits before it would read a request. */
-extern void prober_admit(Port *port);
-/* U34: the same in physical mode, where the engine has chosen the role. */
 extern void prober_admit_peer(void);
 /* U35: for each client that reaches authentication, whatever the result. */
 extern void prober_note_client(const Port *port);

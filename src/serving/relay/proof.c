@@ -33,10 +33,8 @@
 /* Flags of a hello. */
 #define HELLO_HAS_CERTIFICATE 1
 #define HELLO_VERIFIES 2
-/* Flags of a claim.  Only release 0.5.0 reads the first, so 0.9.0 need not send it. */
-#define CLAIM_TAKES_REPORTS 1
+/* Flags of a claim.  Release 0.7.0 also uses 1 and 4. */
 #define CLAIM_RESUMES 2
-#define CLAIM_IS_EARLY 4
 #define CLAIM_HAS_REQUEST 8
 
 /* The first byte of what is signed, so that one step's signature is not valid in another. */
@@ -353,9 +351,8 @@ bool proof_send_claim(Channel *channel, uint32 primary_id, const Claim *claim)
 	pq_sendbyte(&payload, claim->is_bootstrap_superuser);
 	pq_sendbyte(&payload, claim->auth_method);
 	appendStringInfo(&payload, "%s%c%s%c%s%c", claim->role, 0, claim->password_hash, 0, claim->authn_id, 0);
-	pq_sendbyte(&payload, CLAIM_TAKES_REPORTS | (claim->resumes ? CLAIM_RESUMES : 0) |
-							  (claim->is_early ? CLAIM_IS_EARLY : 0) |
-							  (claim->request != NULL ? CLAIM_HAS_REQUEST : 0));
+	pq_sendbyte(&payload,
+				(claim->resumes ? CLAIM_RESUMES : 0) | (claim->request != NULL ? CLAIM_HAS_REQUEST : 0));
 	pq_sendint32(&payload, claim->request != NULL ? 0 : compat_my_procno());
 	pq_sendint32(&payload, MyProcPid);
 	if (claim->request != NULL)
@@ -393,9 +390,8 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	claim->authn_id = pq_getmsgrawstring(&payload);
 	flags = pq_getmsgbyte(&payload);
 	claim->resumes = (flags & CLAIM_RESUMES) != 0;
-	claim->is_early = claim->resumes && (flags & CLAIM_IS_EARLY) != 0;
 	claim->procno = pq_getmsgint(&payload, 4);
-	claim->pid = payload.cursor < payload.len ? pq_getmsgint(&payload, 4) : 0;
+	claim->pid = pq_getmsgint(&payload, 4);
 	claim->request = (flags & CLAIM_HAS_REQUEST) != 0 ? pq_getmsgrawstring(&payload) : NULL;
 	return true;
 }

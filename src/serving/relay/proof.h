@@ -17,8 +17,6 @@
 #define RELAY_PARAMETER "paxoskv.relay_protocol"
 #define RELAY_PROTOCOL "1"
 
-/* The term of a claim that only tests whether a session could be relayed. */
-#define PROBE_TERM 0
 /* U34: the request of such a claim in physical mode. */
 #define PROBE_REQUEST "probe"
 
@@ -32,14 +30,13 @@ typedef struct Claim
 	int auth_method;             /* a UserAuth */
 	const char *authn_id;        /* the authenticated identity, or "" */
 	bool resumes;                /* the session has run at another primary, and its state follows the login */
-	bool is_early;               /* that primary still has the term, so the login is not bound to one yet */
-	/* U9: if this is set, the node logs in for its engine, and nothing above applies.  See Replicator.admit_peer. */
+	/* U9: if this is set, the node logs in for itself, and nothing above applies.  See senders_admit(). */
 	const char *request;
 	const struct paxos_config *config; /* for the sender of such a request, which may have no shared memory */
 	/* These are only set for the receiver. */
 	uint32 node_id;
 	uint32 procno; /* of the relay */
-	uint32 pid;    /* likewise, but 0 for release 0.5.0, a case that 0.9.0 can delete */
+	uint32 pid;    /* likewise */
 } Claim;
 
 /* One end of the connection.  The callbacks return false if it is lost. */

@@ -24,10 +24,8 @@
 
 #include "store/client/port.h"
 
-/* For ClientAuthentication_hook, once pg_hba.conf has admitted the connection. */
-extern void relay_client_authenticated(Port *port);
-/* Likewise if authentication has failed.  Raises 57P03 if another node might decide otherwise. */
-extern void relay_client_rejected(Port *port);
+/* For ClientAuthentication_hook.  If authentication has failed, this raises 57P03 if another node might decide otherwise. */
+extern void relay_after_authentication(Port *port, int status);
 /* For emit_log_hook: the same if pg_hba.conf has rejected the connection. */
 extern void relay_correct_error(ErrorData *error);
 /* Does not return from the end of the startup transaction while the session is relayed. */

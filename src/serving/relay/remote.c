@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_authid.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "replication/walsender.h"
@@ -15,7 +16,7 @@
 #include "utils/inval.h"
 #include "utils/memutils.h"
 
-#include "store/catalog/system_catalogs.h"
+#include "physical/senders.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
 #include "serving/relay/gate.h"
@@ -25,13 +26,11 @@
 #include "serving/relay/remote.h"
 #include "serving/guard/relay_role.h"
 #include "serving/session/session.h"
-#include "serving/term/replicator.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/tickets.h"
 
-#define EARLY_POLL_MS 2000
 /* An exit takes about as much CPU time as a login, so a parked backend stays for one to three times this. */
 #define EXIT_DELAY_MS 1000
 #define EXIT_POLL_MS 500
@@ -63,16 +62,10 @@ static Claim *authenticate_secondary(Port *port)
 	const List *options = port->guc_options;
 
 	if (list_length(options) < 2 || strcmp(linitial(options), RELAY_PARAMETER) != 0 ||
-		strcmp(lsecond(options), RELAY_PROTOCOL) != 0 ||
-		(!paxoskv_physical && (am_walsender || strcmp(port->database_name, paxoskv_database) != 0)))
+		strcmp(lsecond(options), RELAY_PROTOCOL) != 0)
 		ereport(FATAL,
 				(errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
 				 errmsg("role \"%s\" is reserved for relaying sessions to paxoskv.database", RELAY_ROLE)));
-	/* The exchange reads the node's credentials, which nobody should be able to cause where the relay is not in use. */
-	if (paxoskv_relay_roles[0] == '\0' && !paxoskv_physical)
-		ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
-						errmsg("no role is in paxoskv.relay_roles on the primary, node %d", paxoskv_node_id),
-						errhint("Give paxoskv.relay_roles the same value on all nodes.")));
 	port->guc_options = list_copy_tail(options, 2);
 	/* Just after a start, the other node would be taken for a stranger. */
 	if (paxos_shared->members.view.config.n_members == 0)
@@ -126,9 +119,9 @@ bool remote_admit(Port *port)
 	Claim *claim = authenticate_secondary(port);
 
 	MemoryContextSwitchTo(context);
-	if (claim->request != NULL && paxoskv_physical)
+	if (claim->request != NULL)
 	{
-		replicator->admit_peer(port, claim->node_id, claim->request);
+		senders_admit(port, claim->node_id, claim->request);
 		if (strcmp(claim->request, PROBE_REQUEST) != 0)
 			return false;
 		prober_admit_peer();
@@ -136,13 +129,7 @@ bool remote_admit(Port *port)
 	}
 	if (am_walsender)
 		elog(FATAL, "cannot relay a replication connection");
-	if (claim->term == PROBE_TERM)
-	{
-		prober_admit(port);
-		return true;
-	}
-	if (!claim->is_early)
-		bind_to_term(claim, claim->term);
+	bind_to_term(claim, claim->term);
 	AcceptInvalidationMessages();
 	check_claim(claim);
 	/* InitPostgres() holds a pointer to this string, which is as long as a name can be. */
@@ -190,35 +177,17 @@ static bool before_reply(char type, const char *body, size_t length)
 static void receive_state(void)
 {
 	StringInfoData state;
-	uint64 term;
 
-	while (!replies_wait_for_client(EARLY_POLL_MS))
-	{
-		TermView view = primary_read_view();
-
-		if (view.successor != (uint32) paxoskv_node_id && view.primary_id != (uint32) paxoskv_node_id)
-			proc_exit(0);
-	}
+	while (!replies_wait_for_client(-1))
+		continue;
 	initStringInfo(&state);
 	HOLD_CANCEL_INTERRUPTS();
 	pq_startmsgread();
 	if (pq_getbyte() != RELAY_MESSAGE || pq_getmessage(&state, PQ_LARGE_MESSAGE_LIMIT) != 0)
 		proc_exit(0);
-	term = (uint64) pq_getmsgint64(&state);
-	if (received_claim->is_early)
-	{
-		bind_to_term(received_claim, term);
-		/* This node may have lagged at the login.  The relay then logs in again. */
-		if (!gate_login_is_current())
-			proc_exit(0);
-	}
+	(void) pq_getmsgint64(&state); /* the term, which the claim has had too */
 	gate_await_keys();
 	session_resume(&state, true);
-}
-
-static void announce_transfer(void)
-{
-	replies_send(RELAY_MESSAGE, &(char){REPORT_TRANSFER}, 1);
 }
 
 /* Closing a socket that has unread input would reset the connection, and the relay could lose the last replies. */
@@ -234,8 +203,7 @@ pg_noreturn static void park(void)
 	HOLD_CANCEL_INTERRUPTS();
 	link_unwatch();
 	/* Even a disabled timer sets the latch once more.  If the primary comes back here, its sessions need the connection slots. */
-	while (request_time_left(exit_ms) > 0 && !term_is_ours() &&
-		   primary_read_view().successor != (uint32) paxoskv_node_id)
+	while (request_time_left(exit_ms) > 0 && !term_is_ours())
 		term_sleep(Min(request_time_left(exit_ms), EXIT_POLL_MS));
 	proc_exit(0);
 }
@@ -244,7 +212,7 @@ static void after_ready(void)
 {
 	if (++readies == 1 && received_claim->resumes)
 		receive_state();
-	else if (!session_await_request(announce_transfer))
+	else if (!session_await_request())
 		park();
 }
 
@@ -263,18 +231,15 @@ bool remote_begin_session(void)
 	if (received_claim == NULL)
 		return false;
 	primary_note_routed_session();
-	/* A login trigger must run on the primary.  The relay logs in again after the transfer. */
-	if (received_claim->is_early && compat_has_login_triggers())
-		proc_exit(0);
-	require_shared_role(received_claim->role, received_claim->is_bootstrap_superuser);
-	/* A process's first query is slow, because of page faults and empty caches.  That cost should not fall into the pause. */
-	if (received_claim->is_early)
-		(void) catalog_query("SELECT (relpages + 1)::text FROM pg_class WHERE oid = 0 AND relpages = 0",
-							 NULL);
+	/* check_claim() has not compared that role's password. */
+	if (received_claim->is_bootstrap_superuser && GetAuthenticatedUserId() != BOOTSTRAP_SUPERUSERID)
+		ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+						errmsg("role \"%s\" is no longer the bootstrap superuser", received_claim->role),
+						errdetail("The relaying node has not replayed the renaming of that role yet."),
+						errhint("Retry, or connect to the primary.")));
 	pass_on_tcp_settings(true);
 	replies_set_gate(before_reply);
-	if (paxoskv_physical)
-		report_identity();
+	report_identity();
 	session_track(ticket_issue(received_claim->procno), received_claim->pid,
 				  received_claim->resumes ? START_RESUMED : START_NEW, after_ready);
 	return true;

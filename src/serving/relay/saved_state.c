@@ -19,8 +19,6 @@ typedef struct Record
 	int length;
 } Record;
 
-bool saved_state_expects_transfer = false;
-
 static MemoryContext memory = NULL;
 static HTAB *records = NULL;
 static StringInfo report = NULL; /* the one that is arriving */
@@ -86,8 +84,6 @@ void saved_state_take_report(void *argument, const char *bytes, size_t length, b
 	kind = pq_getmsgbyte(report);
 	if (kind == REPORT_TCP_SETTINGS)
 		take_tcp_settings();
-	else if (kind == REPORT_TRANSFER)
-		saved_state_expects_transfer = true;
 	else if (kind == REPORT_RECORD && reports_login())
 		put_reported(report);
 	else if (kind == REPORT_RECORD)

@@ -17,8 +17,6 @@ extern void saved_state_put(uint64 key, const char *bytes, int length);
 extern void saved_state_take_report(void *argument, const char *bytes, size_t length, bool is_last);
 extern void saved_state_confirm(void *argument);
 extern void saved_state_discard_unconfirmed(void);
-/* Set by REPORT_TRANSFER. */
-extern bool saved_state_expects_transfer;
 
 /* Appends the argument for session_resume() to the buffer, and returns that. */
 extern StringInfo saved_state_encode(StringInfo state, int flags);

@@ -14,7 +14,7 @@
 #include "serving/session/records.h"
 #include "store/shared/settings.h"
 
-/* No setting can have this name, so release 0.6.0 ignores the entry. */
+/* No setting can have this name. */
 #define ROLE_OID "role OID"
 
 typedef struct SavedDefault
@@ -98,12 +98,12 @@ static bool has_default(const struct config_generic *setting)
 		   !(is_placeholder(setting) && setting->reset_source == PGC_S_CLIENT);
 }
 
-/* In physical mode, a role has the same OID on all nodes, and its name may be given to another.  The OID begins the setting's "extra". */
+/* A role has the same OID on all nodes, and its name may be given to another.  The OID begins the setting's "extra". */
 static void save_role_oid(const struct config_generic *setting, StringInfo record)
 {
 	const Oid *role = ((const struct config_string *) setting)->reset_extra;
 
-	if (!paxoskv_physical || role == NULL || !OidIsValid(*role))
+	if (role == NULL || !OidIsValid(*role))
 		return;
 	record_add_text(record, ROLE_OID);
 	pq_sendbyte(record, true);

@@ -24,17 +24,14 @@
 #include "utils/pgstat_internal.h"
 #include "utils/syscache.h"
 
-#include "store/client/command.h"
-#include "store/client/request.h"
 #include "serving/session/builtins.h"
 #include "serving/session/effects.h"
-#include "serving/term/replicator.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
+#include "store/shared/tickets.h"
 
 /* A mark stays for at least this long, so that a session that writes keys all the time rarely pays for one. */
 #define MARK_MS 1000
-#define RETRY_US 10000
 
 struct session_status session_status = {0};
 
@@ -55,43 +52,12 @@ void session_begin_counting(uint64 ticket)
 
 /* ---------------------------------------------------------------- marks */
 
-static bool keep_waiting(bool is_chosen, void *deadline)
-{
-	return request_is_in_time(false, deadline) && !QueryCancelPending && !ProcDiePending;
-}
-
-static void submit_mark(void)
-{
-	char operand[PRECONDITION_NUMBER_BYTES];
-	const struct operation operations[] = {
-		term_check(PRIMARY_KEY_TERM, term_of_session(), operand),
-		term_put(PRIMARY_KEY_MARK,
-				 psprintf(UINT64_FORMAT " " UINT64_FORMAT, session_status.ticket, ++last_mark))};
-	uint64 deadline = request_deadline();
-	const CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &deadline};
-	uint64 slot;
-
-	while (command_submit_watched(operations, lengthof(operations), "", &watch, &slot) != FATE_APPLIED)
-	{
-		CHECK_FOR_INTERRUPTS();
-		term_check_session();
-		if (request_time_left(deadline) == 0 || term_of_session() == 0)
-			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-							errmsg("an internal command that must precede this statement timed out"),
-							errdetail("Nothing was changed."), errhint("Retry the transaction.")));
-		pg_usleep(RETRY_US);
-	}
-}
-
 /* A backend that exits only drops its temporary objects, and must not hold up a shutdown by waiting for the log. */
 void session_mark(void)
 {
 	if (session_status.ticket == 0 || marked_ms != 0 || term_of_session() == 0 || proc_exit_inprogress)
 		return;
-	if (replicator->mark != NULL)
-		replicator->mark(++last_mark);
-	else
-		submit_mark();
+	ticket_log_mark(session_status.ticket, ++last_mark);
 	marked_ms = clock_ms();
 }
 

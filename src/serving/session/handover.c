@@ -15,7 +15,6 @@
 #include "serving/session/process_ids.h"
 #include "serving/session/session.h"
 #include "serving/session/tracking.h"
-#include "serving/term/replicator.h"
 #include "serving/term/term.h"
 
 static void leave(void)
@@ -30,7 +29,6 @@ void session_park(void)
 	tracking_report_login();
 	tracking_report_settings();
 	tracking_settle(true);
-	tracking_report_draws(tracking_send_record, true);
 	tracking_send_status(&session_status);
 	tracking_send_report(REPORT_PARKED, "", 0);
 	(void) pq_flush();
@@ -49,7 +47,6 @@ void session_depart(RecordSink sink)
 	sink(RECORD_SETTINGS, settings->data, settings->len);
 	prepared_report(sink);
 	origins_report(sink);
-	tracking_report_draws(sink, true);
 	prepared_drop_all();
 	/* M19: the next primary may issue the numbers that are cached here. */
 	ResetSequenceCaches();
@@ -72,7 +69,7 @@ static uint64 read_record(StringInfo state, StringInfo record)
 	return key;
 }
 
-/* This record comes last, but is needed first.  A primary of version 0.5.0 does not make it. */
+/* This record comes last, but is needed first.   */
 static void restore_login(StringInfoData state)
 {
 	StringInfoData record;
@@ -100,8 +97,6 @@ static void restore_records(StringInfo state)
 			continue;
 		if (key == RECORD_ORIGINS)
 			origins_restore(&record);
-		else if (key == RECORD_DRAWS)
-			replicator->restore_draws(&record);
 		else if (key != RECORD_SETTINGS)
 			prepared_restore(key, &record, tracking_is_relayed());
 		else

@@ -99,10 +99,9 @@ static bool hold_request(pg_atomic_uint32 *phase)
 	return !tracking_has_term_ended();
 }
 
-bool session_await_request(void (*prepare_move)(void))
+bool session_await_request(void)
 {
 	pg_atomic_uint32 *phase = &tracking.own->phase;
-	pg_atomic_uint32 *must_prepare = &tracking.own->must_prepare;
 	uint32 idle = SESSION_IDLE;
 	bool was_spared = pg_atomic_read_u32(phase) == SESSION_SPARED;
 	bool has_request = false;
@@ -114,10 +113,7 @@ bool session_await_request(void (*prepare_move)(void))
 		return true;
 	(void) pg_atomic_exchange_u32(phase, was_spared || is_draining() ? SESSION_HELD : SESSION_IDLE);
 	while (!has_request && (pg_atomic_read_u32(phase) == SESSION_IDLE || !tracking_has_term_ended()))
-		if (pg_atomic_read_u32(must_prepare) != 0 && pg_atomic_exchange_u32(must_prepare, 0) != 0)
-			prepare_move();
-		else
-			has_request = wait_for_request(-1);
+		has_request = wait_for_request(-1);
 	/* As in any idle backend, a cancel request that precedes the request means nothing. */
 	QueryCancelPending = false;
 	return has_request && (pg_atomic_compare_exchange_u32(phase, &idle, SESSION_BUSY) || hold_request(phase));

@@ -31,7 +31,6 @@
 #include "pg_compat.h"
 #include "libs/command/conversation.h"
 #include "serving/session/records.h"
-#include "serving/term/replicator.h"
 
 /* The flags of a statement's record. */
 #define FROM_SQL 1
@@ -65,15 +64,6 @@ static int64 total_bytes = 0;
 static bool has_nameless = false;
 static int message_encoding = -1; /* the client's before the current message, which may change it */
 
-/* The types that the client has seen, and whose OIDs may differ between nodes. */
-static struct
-{
-	List *oids;
-	StringInfo record;
-	int reported_length;
-	bool has_row_type;
-} seen;
-
 static struct
 {
 	CachedPlanSource *source;
@@ -95,33 +85,21 @@ void prepared_begin_tracking(void)
 	saved_sources = probe->node.next;
 	DropCachedPlan(probe);
 	dropped_keys = makeStringInfo();
-	seen.record = makeStringInfo();
 	MemoryContextSwitchTo(context);
 }
 
 /* ---------------------------------------------------------------- types and collations */
 
-/* Some of the OIDs that initdb assigns differ between major versions. */
-static bool is_common_type(Oid type)
-{
-	return type < FirstGenbkiObjectId || replicator->type_is_shared(type);
-}
-
 /* The OID is followed by a schema and a name, which are empty if every node has the same OID. */
 static void add_reference(StringInfo record, int cache, Oid oid)
 {
-	bool is_common = cache == TYPEOID ? is_common_type(oid) : oid < FirstGenbkiObjectId;
-	HeapTuple tuple =
-		is_common || !IsTransactionState() ? NULL : SearchSysCacheCopy1(cache, ObjectIdGetDatum(oid));
+	HeapTuple tuple = cache == TYPEOID || oid < FirstGenbkiObjectId || !IsTransactionState()
+						  ? NULL
+						  : SearchSysCacheCopy1(cache, ObjectIdGetDatum(oid));
 	char *schema = NULL;
 	const char *name = "";
 
-	if (tuple != NULL && cache == TYPEOID)
-	{
-		schema = get_namespace_name(((Form_pg_type) GETSTRUCT(tuple))->typnamespace);
-		name = NameStr(((Form_pg_type) GETSTRUCT(tuple))->typname);
-	}
-	else if (tuple != NULL)
+	if (tuple != NULL)
 	{
 		schema = get_namespace_name(((Form_pg_collation) GETSTRUCT(tuple))->collnamespace);
 		name = NameStr(((Form_pg_collation) GETSTRUCT(tuple))->collname);
@@ -151,14 +129,6 @@ static Reference read_reference(StringInfo record)
 					   pq_getmsgrawstring(record)};
 }
 
-static Oid find_type(Reference type)
-{
-	if (type.name[0] == '\0')
-		return type.oid;
-	return GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum(type.name),
-						   ObjectIdGetDatum(type.schema));
-}
-
 static Oid find_collation(Reference collation)
 {
 	const int encodings[] = {GetDatabaseEncoding(), -1};
@@ -172,38 +142,9 @@ static Oid find_collation(Reference collation)
 	return oid;
 }
 
-/* Drivers cache what an OID means for as long as the connection lasts. */
-static void note_seen_type(Oid type)
-{
-	MemoryContext context;
-
-	if (is_common_type(type) || list_member_oid(seen.oids, type) || !IsTransactionState())
-		return;
-	seen.has_row_type |=
-		get_typtype(type) == TYPTYPE_COMPOSITE || get_typtype(get_element_type(type)) == TYPTYPE_COMPOSITE;
-	add_reference(seen.record, TYPEOID, type);
-	context = MemoryContextSwitchTo(TopMemoryContext);
-	seen.oids = lappend_oid(seen.oids, type);
-	MemoryContextSwitchTo(context);
-}
-
 static int count_columns(const CachedPlanSource *source)
 {
 	return source->resultDesc != NULL ? source->resultDesc->natts : 0;
-}
-
-static void note_parameters(const char *bytes)
-{
-	uint16 n;
-
-	memcpy(&n, bytes, sizeof(n));
-	for (int i = 0; i < pg_ntoh16(n); i++)
-	{
-		Oid type;
-
-		memcpy(&type, bytes + sizeof(n) + i * sizeof(type), sizeof(type));
-		note_seen_type(pg_ntoh32(type));
-	}
 }
 
 /* After disable_unnamed(), the message has a count but no types. */
@@ -212,7 +153,6 @@ void prepared_check_parameters(const char *body, size_t length)
 	if (length == sizeof(uint16) && body[0] != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_PSTATEMENT), errmsg("unnamed prepared statement does not exist")));
-	note_parameters(body);
 }
 
 void prepared_note_encoding(void)
@@ -224,31 +164,6 @@ void prepared_note_encoding(void)
 static bool is_text_in_message(void)
 {
 	return message_encoding == GetDatabaseEncoding() && message_encoding == pg_get_client_encoding();
-}
-
-/* A client does not learn an inferred parameter type unless it asks.  Of the columns, it is told the base types. */
-static void note_seen_types(const CachedPlanSource *source)
-{
-	if (is_text_in_message())
-		note_parameters(debug_query_string + strlen(debug_query_string) + 1);
-	else
-		for (int i = 0; i < source->num_params; i++)
-			note_seen_type(source->param_types[i]);
-	for (int i = 0; i < count_columns(source); i++)
-		if (TupleDescAttr(source->resultDesc, i)->atttypid >= FirstGenbkiObjectId)
-			note_seen_type(getBaseType(TupleDescAttr(source->resultDesc, i)->atttypid));
-}
-
-static void restore_seen_types(StringInfo record)
-{
-	while (record->cursor < record->len)
-	{
-		Reference type = read_reference(record);
-
-		if (find_type(type) != type.oid)
-			ereport(ERROR, (errmsg("type \"%s\" has a different OID on the new primary", type.name)));
-		note_seen_type(type.oid);
-	}
 }
 
 /* ---------------------------------------------------------------- named statements */
@@ -426,11 +341,7 @@ static void report_unnamed(RecordSink sink)
 	pq_sendstring(record, source->query_string);
 	pq_sendint16(record, source->num_params);
 	for (int i = 0; i < source->num_params; i++)
-	{
-		Oid type = source->param_types[i];
-
-		pq_sendint32(record, is_common_type(type) || list_member_oid(seen.oids, type) ? type : InvalidOid);
-	}
+		pq_sendint32(record, source->param_types[i]);
 	sink(RECORD_UNNAMED, record->data, record->len);
 	unnamed.is_reported = true;
 }
@@ -440,7 +351,6 @@ void prepared_note_parse(void)
 	CachedPlanSource *source = dlist_container(CachedPlanSource, node, saved_sources->prev);
 
 	Assert(strcmp(source->query_string, debug_query_string) == 0);
-	note_seen_types(source);
 	if (strcmp(source->query_context->name, "unnamed prepared statement") != 0)
 	{
 		(void) add_statement(source, name_in_message(source), false, next_key++);
@@ -471,8 +381,6 @@ int prepared_settle(bool is_idle)
 	unnamed.is_kept |= unnamed.is_unbound;
 	if (unnamed.is_kept && unnamed.encoding != pg_get_client_encoding())
 		release_unnamed();
-	if (seen.has_row_type)
-		return PIN_ROW_TYPE;
 	if (total_bytes + (unnamed.is_kept ? (int64) strlen(unnamed.source->query_string) : 0) > RECORD_BYTES_MAX)
 		return PIN_SIZE;
 	if (has_nameless && is_idle)
@@ -492,9 +400,6 @@ void prepared_report(RecordSink sink)
 	while (dropped_keys->cursor < dropped_keys->len)
 		sink((uint64) pq_getmsgint64(dropped_keys), "", 0);
 	dropped_keys->len = dropped_keys->cursor = 0;
-	if (seen.reported_length != seen.record->len)
-		sink(RECORD_TYPES, seen.record->data, seen.record->len);
-	seen.reported_length = seen.record->len;
 	if (unnamed.is_kept && !unnamed.is_reported)
 		report_unnamed(sink);
 	while (!dlist_is_empty(&unreported))
@@ -518,7 +423,6 @@ void prepared_drop_all(void)
 	DropAllPreparedStatements();
 	disable_unnamed();
 	resetStringInfo(dropped_keys);
-	seen.reported_length = 0;
 }
 
 /* ---------------------------------------------------------------- restoring */
@@ -532,7 +436,7 @@ static TupleDesc read_columns(StringInfo record, MemoryContext memory)
 	for (int i = 1; i <= columns->natts; i++)
 	{
 		const char *name = pq_getmsgrawstring(record);
-		Oid type = find_type(read_reference(record));
+		Oid type = read_reference(record).oid;
 
 		TupleDescInitEntry(columns, (AttrNumber) i, name, type, (int32) pq_getmsgint(record, 4), 0);
 		TupleDescInitEntryCollation(columns, (AttrNumber) i, find_collation(read_reference(record)));
@@ -567,7 +471,7 @@ static Statement *restore_statement(uint64 key, StringInfo record)
 	bool is_deferred;
 
 	for (int i = 0; i < n_parameters; i++)
-		parameters[i] = find_type(read_reference(record));
+		parameters[i] = read_reference(record).oid;
 	standard_conforming_strings = (flags & STANDARD_STRINGS) != 0;
 	raw = parse_statement(text, (flags & FROM_SQL) != 0);
 	source = CreateCachedPlan(raw, text, raw != NULL ? CreateCommandTag(raw->stmt) : CMDTAG_UNKNOWN);
@@ -614,9 +518,7 @@ static pg_noinline void try_restore_statement(uint64 key, StringInfo record, boo
 void prepared_restore(uint64 key, StringInfo record, bool is_reported)
 {
 	next_key = Max(next_key, key + 1);
-	if (key == RECORD_TYPES)
-		restore_seen_types(record);
-	else if (key == RECORD_UNNAMED)
+	if (key == RECORD_UNNAMED)
 		unnamed.expected_hash = (uint64) pq_getmsgint64(record);
 	else if (key >= RECORD_FIRST_STATEMENT)
 		try_restore_statement(key, record, is_reported);

@@ -13,16 +13,11 @@
 
 /* The keys of records.  Each named statement has its own, from RECORD_FIRST_STATEMENT on. */
 #define RECORD_SETTINGS 1
-#define RECORD_TYPES 2
 #define RECORD_UNNAMED                                                                                       \
 	3 /* a hash of the result types, and then the body of a Parse message for the relay to send */
 #define RECORD_ORIGINS 4
-#define RECORD_DRAWS 5 /* see Replicator.save_draws */
 #define RECORD_FIRST_STATEMENT 16
-/*
- * The process IDs and the defaults of the settings.  Version 0.5.0 would end the session for any other new key, but takes this record for a
- * statement, and drops it because its header is a syntax error.  The header can go once 0.5.0 is no longer a supported peer.
- */
+/* The process IDs and the defaults of the settings.  Nodes of 0.7.0 expect the header. */
 #define RECORD_LOGIN PG_UINT64_MAX
 #define LOGIN_HEADER "\0?\0\0\0\0\0"
 

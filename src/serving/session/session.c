@@ -23,7 +23,6 @@
 #include "serving/session/process_ids.h"
 #include "serving/session/session.h"
 #include "serving/session/tracking.h"
-#include "serving/term/replicator.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/vitals.h"
@@ -155,37 +154,6 @@ void tracking_report_settings(void)
 	tracking_send_record(RECORD_SETTINGS, settings->data, settings->len);
 }
 
-/* After an error, the server would send ReadyForQuery again, and could fail here forever. */
-void tracking_report_draws(RecordSink sink, bool is_leaving)
-{
-	MemoryContext context = CurrentMemoryContext;
-	bool exits_on_error = ExitOnAnyError;
-	StringInfoData record;
-	bool is_idle;
-
-	if (!replicator->has_draws(!is_leaving))
-		return;
-	/* An aborted transaction cannot read the catalogs. */
-	if (IsAbortedTransactionBlockState())
-	{
-		session_status.pin = Max(session_status.pin, PIN_UNREPORTED);
-		return;
-	}
-	ExitOnAnyError = true;
-	HOLD_CANCEL_INTERRUPTS();
-	MemoryContextSwitchTo(MessageContext);
-	initStringInfo(&record);
-	if ((is_idle = !IsTransactionState()))
-		StartTransactionCommand();
-	replicator->save_draws(&record);
-	if (is_idle)
-		CommitTransactionCommand();
-	MemoryContextSwitchTo(context);
-	sink(RECORD_DRAWS, record.data, record.len);
-	RESUME_CANCEL_INTERRUPTS();
-	ExitOnAnyError = exits_on_error;
-}
-
 /* A cancel request must not add an error to a complete reply. */
 void tracking_settle(bool is_idle)
 {
@@ -224,8 +192,6 @@ static bool before_ready(char transaction_status)
 	tracking.is_idle = transaction_status == 'I';
 	tracking.progress = tracking.is_idle ? PROGRESS_NONE : PROGRESS_RUNS;
 	tracking_settle(tracking.is_idle);
-	if (tracking_is_relayed() && tracking.greetings == 0)
-		tracking_report_draws(tracking_send_record, false);
 	pg_atomic_write_u32(&own->pin, session_status.pin);
 	if (tracking.is_idle)
 		pg_atomic_write_u32(&own->is_awaited, 0);
@@ -272,8 +238,7 @@ static bool send_instead(const StringInfoData *error)
 
 bool tracking_has_term_ended(void)
 {
-	return term_of_session() != 0 && !term_lasts(term_of_session()) &&
-		   pg_atomic_read_u64(&primary_board->term) != 0;
+	return term_of_session() != 0 && !term_lasts(term_of_session());
 }
 
 /* Any other fatal error, such as that of pg_terminate_backend() or a timeout, reaches the client and ends the whole session. */

@@ -36,9 +36,8 @@ typedef enum SessionStart
 
 /* In the startup transaction.  The ticket is 0 if the client is connected directly.  The function is called after each ReadyForQuery. */
 extern void session_track(uint64 ticket, uint32 login_pid, SessionStart start, void (*after_ready)(void));
-/* For that function.  Returns false if the term has ended, and the session has to move before it reads anything.
- * Ahead of a transfer, it calls prepare_move(). */
-extern bool session_await_request(void (*prepare_move)(void));
+/* For that function.  Returns false if the term has ended, and the session has to move before it reads anything. */
+extern bool session_await_request(void);
 /* Then this tells the relay so, */
 extern void session_park(void);
 /* or, without a relay, this hands over the state and resets it here. */

@@ -68,8 +68,6 @@ extern void tracking_send_record(uint64 key, const char *bytes, int length);
 extern void tracking_send_status(const struct session_status *status);
 extern void tracking_report_settings(void);
 extern void tracking_report_login(void);
-/* Passes on RECORD_DRAWS if it may have changed. */
-extern void tracking_report_draws(RecordSink sink, bool is_leaving);
 /* Returns the value of RECORD_LOGIN. */
 extern StringInfo tracking_save_login(void);
 

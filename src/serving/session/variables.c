@@ -40,12 +40,12 @@ const char *variables_exact_value(struct config_generic *setting, const union co
 }
 
 /*
- * In physical mode, a role has the same OID on all nodes, and its name may have been given to another role since it was set.  So an entry
- * with the OID, which begins the "extra" of both settings, precedes the one with the name.  Release 0.6.0 uses only the last entry.
+ * A role has the same OID on all nodes, and its name may have been given to another role since it was set.  So an entry
+ * with the OID, which begins the "extra" of both settings, precedes the one with the name.
  */
 static void save_role_oid(const char *name, const Oid *extra, StringInfo record)
 {
-	if (!paxoskv_physical || extra == NULL || !OidIsValid(*extra))
+	if (extra == NULL || !OidIsValid(*extra))
 		return;
 	record_add_text(record, name);
 	record_add_text(record, psprintf("%u", *extra));

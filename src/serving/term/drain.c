@@ -2,9 +2,6 @@
  * drain.c - brings the primary's sessions to rest before a transfer.
  *
  * Holding the sessions is an outage for as long as the last transaction takes.  So the primary first waits for the open ones, holding nobody.
- *
- * Hundreds of logins at once would take longer than the rest of the pause.  So the sessions first log in at the successor one after
- * another, while they go on working here.
  */
 #include "postgres.h"
 
@@ -18,9 +15,6 @@
 #include "store/shared/shmem.h"
 #include "store/shared/watch.h"
 
-#define LOGIN_INTERVAL_US 25000
-/* The end of the term would abort a login that is still under way, so the last ones get this share of the whole time in addition. */
-#define LAST_LOGINS_DIVISOR 16
 /* How long a drain waits for a session to release its advisory locks, and for one that is itself waiting for a lock. */
 #define LOCK_HOLDER_GRACE_MS 100
 #define WAITER_GRACE_MS 1000
@@ -33,14 +27,6 @@
 #define DRAINS_MAX 2
 /* Publishing the process that a transfer waits for takes a commit, so a short wait is not reported. */
 #define BLOCKER_MS 250
-
-static struct
-{
-	int next_procno;
-	uint64 due_us;
-	uint64 interval_us;
-	uint64 last_logins_us;
-} preparing;
 
 /* A round waits for the transactions that are open at its beginning.  The second one catches the long ones that began during the first. */
 static struct
@@ -116,6 +102,12 @@ static void set_blocker(uint32 pid)
 	awaiting.blocker = pid;
 }
 
+void drain_begin_waiting(void)
+{
+	memset(&awaiting, 0, sizeof(awaiting));
+	begin_round(2);
+}
+
 bool drain_is_futile(void)
 {
 	return awaiting.n_back_offs >= DRAINS_MAX;
@@ -145,48 +137,6 @@ bool drain_await_transactions(bool is_ready)
 uint32 drain_blocker(void)
 {
 	return awaiting.blocker;
-}
-
-/* ---------------------------------------------------------------- preparing */
-
-/* The successor's own relays will run their sessions themselves. */
-static bool needs_login(PrimaryBackend *backend, uint32 successor)
-{
-	return pg_atomic_read_u32(&backend->phase) != SESSION_FIXED &&
-		   pg_atomic_read_u32(&backend->pin) <= PIN_UNREPORTED &&
-		   pg_atomic_read_u32(&backend->relay_node) != successor;
-}
-
-/* The caller of a transfer allows three times paxoskv.commit_timeout, of which this takes less than one. */
-void drain_begin_preparing(uint32 successor)
-{
-	uint64 n = 1;
-
-	for (int i = 0; i < MaxBackends; i++)
-		n += needs_login(&primary_board->backends[i], successor);
-	preparing.next_procno = 0;
-	preparing.due_us = boot_clock_ms() * 1000;
-	preparing.interval_us = Min(LOGIN_INTERVAL_US, (uint64) paxoskv_commit_timeout * 750 / n);
-	preparing.last_logins_us = n * preparing.interval_us / LAST_LOGINS_DIVISOR;
-	memset(&awaiting, 0, sizeof(awaiting));
-	begin_round(2);
-}
-
-bool drain_prepare_sessions(uint32 successor)
-{
-	uint64 now_us = boot_clock_ms() * 1000;
-
-	for (; preparing.next_procno < MaxBackends && preparing.due_us <= now_us; preparing.next_procno++)
-	{
-		PrimaryBackend *backend = &primary_board->backends[preparing.next_procno];
-
-		if (!needs_login(backend, successor))
-			continue;
-		pg_atomic_write_u32(&backend->must_prepare, 1);
-		shmem_wake_proc(preparing.next_procno);
-		preparing.due_us += preparing.interval_us;
-	}
-	return preparing.due_us + preparing.last_logins_us <= now_us;
 }
 
 /* ---------------------------------------------------------------- draining */

@@ -1,14 +1,13 @@
 /*
- * drain.h - how the term keeper brings the primary's sessions to rest before a transfer (M40).
+ * drain.h - how the steward brings the primary's sessions to rest before a transfer (M40).
  */
 #ifndef PAXOSKV_PRIMARY_TERM_DRAIN_H
 #define PAXOSKV_PRIMARY_TERM_DRAIN_H
 
 #include "postgres.h"
 
-extern void drain_begin_preparing(uint32 successor);
-/* Has a few more sessions log in at the successor.  Returns true once all have had their turn. */
-extern bool drain_prepare_sessions(uint32 successor);
+/* Starts to wait for the transactions that are open now. */
+extern void drain_begin_waiting(void);
 /* Returns true once the open transactions have ended, so that the drain can begin.  "is_ready" says that nothing else is missing. */
 extern bool drain_await_transactions(bool is_ready);
 /* Returns the process that has been keeping the latest transfer waiting, or 0. */

@@ -26,33 +26,25 @@ extern uint64 term_of_session(void);
 extern void term_leave(void);
 /* For the caller of a transfer, which must not wait for it.  A session that was bound at login still ends if it cannot move. */
 extern void term_unbind_session(void);
-/* Whether this node still holds that term.  In physical mode a lease that has lapsed can be renewed, so that alone does not end it (U13). */
+/* Whether this node still holds that term.  A lease that has lapsed can be renewed, so that alone does not end it (U13). */
 extern bool term_lasts(uint64 term);
 /* Raises FATAL if the session is bound to a term that has ended, or whose lease is not renewed in time.  Cheap enough to call for each statement. */
 extern void term_check_session(void);
 
 /*
- * Registers the transaction as one that may change or lock replicated objects, and returns its term.  Waits if this node is
+ * Registers the transaction as one that may write or lock rows, and returns its term.  Waits if this node is
  * about to become the primary, and raises 25006 if it is a secondary.  "what" completes "cannot ... on a secondary".
  */
 extern uint64 term_begin_write(const char *what);
-/* Waits as term_begin_write() does, but registers nothing.  Returns whether this node is the primary. */
-extern bool term_await(void);
-/* Like term_is_ours(), but if this node has claimed the term, it first waits for the outcome.  A timeout raises 25006. */
-extern bool term_await_claim(void);
 /* Returns the term in which the transaction has registered, or 0. */
 extern uint64 term_of_transaction(void);
 extern void term_end_write(void);
 /* Whether this node is the primary, or has won the term and is still catching up. */
 extern bool term_is_ours(void);
 
-/*
- * For the engine, once it has replayed all earlier terms: lets sessions write in the claimed one.  Returns false if that has ended, or if
- * the keeper has yet to advance the transaction IDs (M49).
- */
+/* For the steward, once this node has been promoted: lets sessions write in the claimed term.  Returns false if that has ended. */
 extern bool term_activate(uint64 term);
 /* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
-extern void term_claim_first(void);
 extern bool term_node_is_live(uint32 node_id);
 /* Whether the node has been declared to leave the cluster, or to be a replica.  It may keep its vote for a long time yet. */
 extern bool term_node_is_unwanted(uint32 node_id);
@@ -63,41 +55,12 @@ extern void term_sleep(long timeout_ms);
 /* Sleeps briefly on the board's changed_cv.  The caller cancels the sleep after its loop. */
 extern void term_wait_for_change(void);
 
-/* ---------------------------------------------------------------- the keys under "primary/" */
-
-/* Returns a palloc'd copy of the value as this node has applied it, or NULL. */
-extern char *term_read_key(const char *key);
-/* A null value deletes the key. */
-extern struct operation term_put(const char *key, const char *value);
-/* The operand must stay valid until the operation has been submitted. */
-extern struct operation term_check(const char *key, uint64 revision, char operand[PRECONDITION_NUMBER_BYTES]);
-
-#ifdef USE_LZ4
-#define OWN_COMPRESSION "lz4"
-#else
-#define OWN_COMPRESSION "none"
-#endif
-
-/* The lines of a key "primary/node/<ID>". */
-typedef enum NodeFact
-{
-	NODE_ADDRESS,
-	NODE_REPLAY,
-	NODE_MAJOR,
-	NODE_LOCALE,
-	NODE_EXTENSIONS,
-	NODE_COMPRESSION,
-	NODE_COMPARISON, /* only release 0.5.0 reads this; 0.9.0 can leave it empty */
-	NODE_PROGRESS,
-	NODE_STOP_SLOT /* the term keeper appends this one: where replay has stopped, if a recovery could skip that */
-} NodeFact;
-
-/* Returns that line of the node's key, or NULL if the node has not published one. */
-extern char *term_node_fact(uint32 node_id, NodeFact fact);
-extern bool term_node_has_fact(uint32 node_id, NodeFact fact, const char *value);
 /* Returns "host:port", or "" if that is not known yet. */
 extern char *term_own_sql_address(void);
-/* Returns the value that this node should publish. */
-extern char *term_describe_node(void);
+
+/* On the primary: the position through which a quorum has flushed the WAL. */
+extern uint64 term_quorum_lsn(void);
+/* Waits until no failover can lose the WAL through that position, or raises an error. */
+extern void term_await_quorum(uint64 end);
 
 #endif /* PAXOSKV_PRIMARY_TERM_TERM_H */

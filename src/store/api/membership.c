@@ -387,16 +387,10 @@ Datum paxos_set_nodes(PG_FUNCTION_ARGS)
 Datum paxos_transfer_leader(PG_FUNCTION_ARGS)
 {
 	uint32 leader_id;
-	uint32 primary_id;
 
 	check_may_change("paxos_transfer_leader()");
 	leader_id = client_transfer_leader(PG_ARGISNULL(0) ? 0 : sql_node_argument(fcinfo, 0, "node_id"),
 									   TRANSFER_ON_REQUEST);
-	primary_id = primary_read_view().primary_id;
-	if (primary_id != 0 && primary_id != leader_id)
-		ereport(WARNING,
-				(errmsg("node %u is still the primary, and may take the leadership back", primary_id),
-				 errhint("For a switchover, call paxos_transfer_primary(%u).", leader_id)));
 	PG_RETURN_INT32((int32) leader_id);
 }
 

@@ -10,7 +10,6 @@
 #include "store/api/arguments.h"
 #include "store/api/result.h"
 #include "store/client/request_history.h"
-#include "store/engine/engine.h"
 #include "store/shards/request_id.h"
 #include "store/shards/route.h"
 
@@ -65,12 +64,11 @@ static TextArgument untagged(TextArgument id)
 	return (TextArgument){name, (uint32) strlen(name)};
 }
 
-static ClientOutcome ask_engines(TextArgument id, bool gives_up, uint64 *revision)
+static ClientOutcome confirm_outcome(TextArgument id, bool gives_up, uint64 *revision)
 {
-	ClientOutcome outcome = CLIENT_APPLIED;
+	ClientOutcome outcome =
+		client_final_outcome != NULL ? client_final_outcome(id.data, id.length, gives_up) : CLIENT_APPLIED;
 
-	foreach_engine (engine, final_outcome)
-		outcome = engine->final_outcome(id.data, id.length, gives_up);
 	if (outcome != CLIENT_APPLIED)
 		*revision = 0;
 	return outcome;
@@ -90,7 +88,7 @@ static ClientOutcome find_outcome(TextArgument id, bool gives_up, uint64 *revisi
 	if (parse_command_name(id.data, id.length, &number, &number))
 		return outcome;
 	if (outcome == CLIENT_APPLIED)
-		return ask_engines(id, gives_up, revision);
+		return confirm_outcome(id, gives_up, revision);
 	unused_after = client_request_unused_after(id.data, id.length);
 	if (shard_state() != NULL)
 		return shard_outcome(id, gives_up, revision);

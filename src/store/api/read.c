@@ -23,7 +23,6 @@
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/privileges.h"
-#include "store/engine/engine.h"
 #include "store/shards/functions.h"
 #include "store/shared/absent_cache.h"
 #include "store/shared/clock.h"
@@ -327,15 +326,6 @@ static void check_new_snapshots(const char *function_name)
 			 errhint("Call %s before BEGIN, under READ COMMITTED.", function_name)));
 }
 
-/* M45: a position that the session is given must cover its commits.  Behind a pooler, another backend may have made them. */
-static void await_early_commits(void)
-{
-	uint64 slot = primary_board != NULL ? pg_atomic_read_u64(&primary_board->early_slot) : 0;
-
-	if (slot != 0 && slot > pg_atomic_read_u64(&paxos_shared->applied_slot))
-		(void) client_wait_for_applied(slot);
-}
-
 /* Returns the revision reached. */
 Datum paxos_sync(PG_FUNCTION_ARGS)
 {
@@ -344,8 +334,6 @@ Datum paxos_sync(PG_FUNCTION_ARGS)
 
 	client_require_database();
 	check_new_snapshots("paxos_sync()");
-	if (level == READ_LOCAL)
-		await_early_commits();
 	revision = client_wait_for_read(client_await_standby(level));
 	/* A standby has no apply worker to publish its revision. */
 	if (RecoveryInProgress())
@@ -355,14 +343,8 @@ Datum paxos_sync(PG_FUNCTION_ARGS)
 		PopActiveSnapshot();
 		PG_RETURN_INT64((int64) revision);
 	}
-	/* With an offset, the revision is read before the slot that replay must reach. */
 	if (shards_use() != SHARDS_ABSENT)
 		revision = Max(revision, client_applied_revision());
-	if (level == READ_LOCAL)
-		PG_RETURN_INT64((int64) revision);
-	foreach_engine (engine, await_replay)
-		engine->await_replay(shards_use() != SHARDS_ABSENT ? pg_atomic_read_u64(&paxos_shared->applied_slot)
-														   : revision);
 	PG_RETURN_INT64((int64) revision);
 }
 
@@ -378,6 +360,5 @@ Datum paxos_wait(PG_FUNCTION_ARGS)
 						errhint("Pass a revision that a write or paxos_get_row() returned.")));
 	client_require_database();
 	check_new_snapshots("paxos_wait()");
-	await_early_commits();
 	PG_RETURN_INT64((int64) client_wait_for_revision((uint64) revision));
 }

@@ -14,7 +14,6 @@
 #include "pg_compat.h"
 #include "store/api/result.h"
 #include "store/client/request.h"
-#include "store/engine/engine.h"
 #include "store/shared/clock.h"
 #include "store/shared/shmem.h"
 
@@ -78,8 +77,6 @@ Datum paxos_verify(PG_FUNCTION_ARGS)
 	client_require_database();
 	InitMaterializedSRF(fcinfo, 0);
 	n = client_verify(slot, nodes);
-	foreach_engine (engine, verify)
-		engine->verify(nodes, n);
 	for (int i = 0; i < n; i++)
 	{
 		RowBuilder row = row_begin(VERIFY_COLUMNS);
@@ -128,9 +125,6 @@ static const char *phase_name(SnapshotPhase phase)
 		[SNAPSHOT_STARTING] = "starting",
 		[SNAPSHOT_WAITING] = "waiting for apply",
 		[SNAPSHOT_LOCKING] = "waiting for a lock",
-		[SNAPSHOT_DROPPING] = "dropping the old copy",
-		[SNAPSHOT_DEFINING] = "creating objects",
-		[SNAPSHOT_INDEXING] = "building indexes",
 		[SNAPSHOT_COPYING] = "copying rows",
 		[SNAPSHOT_VERIFYING] = "verifying",
 		[SNAPSHOT_COMMITTING] = "committing",
@@ -409,25 +403,6 @@ static void report_other_nodes(FunctionCallInfo fcinfo, const Members *members)
 	}
 }
 
-/* M32: apply works, but replay does not. */
-static void recover_replay(FunctionCallInfo fcinfo, const Members *members, bool force)
-{
-	List *skipped = NIL;
-	ListCell *cell;
-
-	foreach_engine (engine, recover)
-		skipped = list_concat(skipped, engine->recover(force));
-	foreach (cell, skipped)
-	{
-		char *error;
-		uint64 slot = strtou64(lfirst(cell), &error, 10);
-
-		add_result(fcinfo, 0, slot, psprintf("a transaction of the primary:%s", error));
-	}
-	for (int i = 0; i < members->n; i++)
-		add_result(fcinfo, members->nodes[i].node_id, 0, "that node's copy of the replicated schemas");
-}
-
 /* A client may have retried the command several times, so this goes on through all that was chosen when it began. */
 Datum paxos_recover(PG_FUNCTION_ARGS)
 {
@@ -440,11 +415,6 @@ Datum paxos_recover(PG_FUNCTION_ARGS)
 	check_caller();
 	InitMaterializedSRF(fcinfo, 0);
 	look(members);
-	if (!members->stopped && !members->diverged && primary_cannot_replay())
-	{
-		recover_replay(fcinfo, members, force);
-		PG_RETURN_NULL();
-	}
 	objection = find_objection(members, force);
 	if (objection.detail != NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

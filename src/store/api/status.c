@@ -20,8 +20,6 @@
 #include "store/api/admin_functions.h"
 #include "store/api/result.h"
 #include "store/catalog/store_tables.h"
-#include "store/engine/controller.h"
-#include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 
 PG_FUNCTION_INFO_V1(paxos_status_sql);
@@ -101,13 +99,8 @@ static void add_applied(RowBuilder *row, const NodeStatus *status, const Applied
 	}
 }
 
-/* The exporters in monitoring/ look for the beginning of this text. */
-#define NO_SUCCESSOR "No other node could take over as the primary; see replay_error on the other nodes."
-
 static const char *detail_of(const NodeStatus *status)
 {
-	if (primary_board != NULL && pg_atomic_read_u32(&primary_board->lacks_successor) != 0)
-		return status->detail[0] != '\0' ? psprintf(NO_SUCCESSOR " %s", status->detail) : NO_SUCCESSOR;
 	return status->detail[0] != '\0' ? status->detail : admin_functions_warning();
 }
 
@@ -142,24 +135,20 @@ static bool keeps_up(void)
 		   pg_atomic_read_u64(&board->replay_lag_ms) == 0;
 }
 
-/* The primary's backends take their own transactions out of the queue, so its replay position stands still. */
+/* A standby's tables show how far its WAL has carried the log.  They always trail a little, because apply commits asynchronously. */
 static uint64 replay_lag(void)
 {
-	EngineProgress progress = engines_progress();
 	AppliedState state;
+	uint64 chosen;
 
-	/* A standby's tables show how far its WAL has carried the log.  They always trail a little, because apply commits asynchronously. */
-	if (controller != NULL && RecoveryInProgress() && !keeps_up() && read_applied_state(&state))
-		progress = (EngineProgress){.received_slot = pg_atomic_read_u64(&paxos_shared->chosen_slot),
-									.replayed_slot = state.applied_slot};
-	if (pg_atomic_read_u64(&primary_board->active_term) != 0 ||
-		progress.received_slot <= progress.replayed_slot)
+	if (!RecoveryInProgress() || keeps_up() || !read_applied_state(&state))
 		return 0;
-	return progress.received_slot - progress.replayed_slot;
+	chosen = pg_atomic_read_u64(&paxos_shared->chosen_slot);
+	return chosen > state.applied_slot ? chosen - state.applied_slot : 0;
 }
 
 /* Adds primary_id, term, replay_lag and replay_error. */
-static void add_primary_mode(RowBuilder *row)
+static void add_primary(RowBuilder *row)
 {
 	TermView view = primary_board != NULL ? primary_read_latest_view() : (TermView){0};
 
@@ -172,7 +161,7 @@ static void add_primary_mode(RowBuilder *row)
 		return;
 	}
 	row_add_int64(row, replay_lag());
-	row_add_text_or_null(row, primary_read_replay_error());
+	row_add_text_or_null(row, primary_read_trouble());
 }
 
 static RowBuilder status_row(void)
@@ -183,7 +172,6 @@ static RowBuilder status_row(void)
 	RowBuilder row = row_begin(STATUS_COLUMNS);
 
 	client_require_database();
-	client_await_early_commits();
 	/* The table first: what it has applied was chosen, and published, before. */
 	has_state = read_applied_state(&state);
 	client_status(status);
@@ -204,7 +192,7 @@ Datum paxos_status_0_4(PG_FUNCTION_ARGS)
 {
 	RowBuilder row = status_row();
 
-	add_primary_mode(&row);
+	add_primary(&row);
 	return row_as_result(&row, fcinfo);
 }
 

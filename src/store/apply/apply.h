@@ -11,7 +11,6 @@
  *	 request_history.c	request IDs, abandoned numbers and closed sessions (O)
  *	 members.c			the cluster's nodes (C14, G1)
  *
- * Commands on replicated tables are passed to their engine (engine/engine.h).
  *
  * The tables it relies on (the install script makes them):
  *
@@ -56,7 +55,6 @@ typedef struct ApplyState
 	int64 request_count;  /* request ids remembered (O2) */
 	/* the slot of the newest request id that was forgotten; 0: none was */
 	uint64 newest_dropped;
-	uint64 definition; /* slot of the newest definition in schema "replicated"; 0: none.  Its table has it */
 	uint64 policy_generation; /* of the cache in policy.c that fits this state, or 0; not stored */
 	uint64 shards_generation; /* likewise for shards.c */
 	int64 history_bytes;      /* of the records that are not committed yet; not stored */
@@ -241,12 +239,6 @@ extern uint32 recoveries_read(void);
 extern uint64 recoveries_read_end(void);
 
 /* ---- apply/results.c */
-
-/*
- * W18: a definition comes, after which whatever was made before it has no effect.  Who waits for such a command here is told
- * so now: he may have locked what the definition needs.
- */
-extern void results_refuse_outdated(void);
 
 /* ---- apply/request_history.c; likewise */
 

@@ -17,14 +17,10 @@
 #include "store/apply/policy.h"
 #include "store/apply/quotas.h"
 #include "store/apply/shards.h"
-#include "store/apply/term.h"
 #include "base/bytes.h"
 #include "libs/command/condition.h"
-#include "libs/command/row.h"
-#include "store/engine/engine.h"
 #include "store/shared/failed_operation.h"
 #include "store/shared/shmem.h"
-#include "store/shared/workers.h"
 
 /* ---------------------------------------------------------------- checks (T4) */
 
@@ -33,23 +29,9 @@ static bool is_text(const char *bytes, uint32 length)
 	return pg_verify_mbstr(PG_UTF8, bytes, (int) length, true);
 }
 
-static bool is_row_text(const char *bytes)
-{
-	struct row_reader reader = row_open(bytes);
-
-	for (int i = reader.n_columns; i > 0; i--)
-	{
-		struct row_column column = row_next(&reader);
-
-		if (!is_text(column.bytes, column.length))
-			return false;
-	}
-	return true;
-}
-
 static bool has_form(enum field_form form, const char *bytes, uint32 length)
 {
-	return form == FORM_BYTES || (form == FORM_ROW ? is_row_text(bytes) : is_text(bytes, length));
+	return form != FORM_TEXT || is_text(bytes, length);
 }
 
 static bool is_timestamp(int64 unix_time_us)
@@ -138,49 +120,6 @@ static struct command_reader open_command(const ApplyEntry *entry)
 	return reader;
 }
 
-/* A library without the engine must stop at such a command, because skipping it would let this node diverge. */
-pg_noreturn static void refuse_missing_engine(void)
-{
-	elog(ERROR, "the command needs a table engine that this build of paxoskv does not have");
-}
-
-static const TableEngine *engine_of_tables(void)
-{
-	foreach_engine (engine, schema)
-		return engine;
-	refuse_missing_engine();
-}
-
-static const TableEngine *engine_of_steps(void)
-{
-	foreach_engine (engine, receive)
-		return engine;
-	refuse_missing_engine();
-}
-
-/* K11: a lease call with a request ID has ENTRY_FEATURE_TABLES too, but only for the operation that stores its answer. */
-static bool concerns_tables(struct command_reader reader)
-{
-	struct operation operation;
-
-	while ((reader.header.features & ENTRY_FEATURE_TABLES) != 0 &&
-		   command_next(&reader, &operation) == DECODE_OK)
-		if (operation_is_of_tables(&operation) && operation.kind != OPERATION_STATEMENT)
-			return true;
-	return false;
-}
-
-/* The engine whose tables they are comes first.  The others only hear of a command that has taken effect. */
-static bool execute_on_tables(const ApplyEntry *entry)
-{
-	bool is_done = true;
-
-	(void) engine_of_tables();
-	foreach_engine (engine, execute)
-		is_done = is_done && engine->execute(entry->slot, &entry->entry);
-	return is_done;
-}
-
 static bool operation_condition_holds(Fold *fold, const struct operation *operation)
 {
 	const ApplyRow *row;
@@ -188,10 +127,6 @@ static bool operation_condition_holds(Fold *fold, const struct operation *operat
 	Value value;
 	bool holds;
 
-	if (operation->precondition == PRECONDITION_ROW) /* when the row's turn comes */
-		return true;
-	if (operation_is_of_tables(operation))
-		return engine_of_tables()->check(operation);
 	row = fold_find_row(fold, operation);
 	value = fold_fetch_prefix(fold, row, condition_value_bytes(operation));
 	state = fold_state(row);
@@ -295,9 +230,7 @@ static int64 execute_other(Fold *fold, const ApplyEntry *entry, const struct ent
 		quotas_count_clear(fold, operation);
 		deleted.keys = fold_clear(fold, entry, operation);
 	}
-	else if (operation->kind == OPERATION_STEPS)
-		engine_of_steps()->receive(entry->slot, operation);
-	else if (!operation_is_of_tables(operation)) /* execute_on_tables() has done those */
+	else if (operation->kind != OPERATION_STATEMENT)
 		fold_raise_unknown(entry, operation);
 	return deleted.keys;
 }
@@ -316,7 +249,7 @@ static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_h
 		quotas_note_policy(fold, entry, header, operation);
 		history_note_policy(fold, entry, header, operation);
 	}
-	else if (!applied_term_note_key(operation) && !archives_note_key(operation) &&
+	else if (!is_own_key_with_prefix(operation, CONTROL_KEY_PREFIX) && !archives_note_key(operation) &&
 			 !shards_note_row(fold->state, operation))
 		fold->state->members_changed |=
 			is_members_partition(operation->partition, operation->partition_length);
@@ -438,8 +371,6 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 	if ((policy_is_in_use() && !is_admitted(fold, &reader, result)) ||
 		(can_fail && would_fail(fold, &reader, result)))
 		return;
-	if (result->succeeded && concerns_tables(reader))
-		result->succeeded = execute_on_tables(entry);
 	if (detailed)
 		begin_details(fold, &reader, &details);
 	quotas_begin_counting();
@@ -465,20 +396,6 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 	result->details = details.bytes.data;
 	result->details_length = (uint32) details.bytes.len;
 	fold->details_bytes += result->details_length;
-}
-
-static bool is_definition(const ApplyEntry *entry)
-{
-	struct command_reader reader;
-	struct operation operation;
-
-	if (command_open(&reader, &entry->entry) != DECODE_OK ||
-		(reader.header.features & ENTRY_FEATURE_TABLES) == 0)
-		return false;
-	while (command_next(&reader, &operation) == DECODE_OK)
-		if (operation.kind == OPERATION_DEFINE)
-			return true;
-	return false;
 }
 
 static bool is_stop_sign(const ApplyEntry *entry)
@@ -528,7 +445,7 @@ static void load_rows(Fold *fold, const ApplyEntry *entries, int n)
 			continue;
 		while (command_next(&reader, &operation) == DECODE_OK)
 		{
-			if (operation_type(&operation)->scope == SCOPE_KEY && !operation_is_of_tables(&operation))
+			if (operation_type(&operation)->scope == SCOPE_KEY)
 				fold_find_row(fold, &operation)->is_imported = operation.kind == OPERATION_IMPORT;
 			if (operation.kind == OPERATION_PREPARE)
 				shards_name_rows(fold, &operation);
@@ -611,13 +528,13 @@ static void remember_result(Fold *fold, const struct command_reader *reader, str
 	drop_old_ids(fold, result->slot);
 }
 
-/* W14, K11: if it fails, it is made anew under the same id.  With an else branch its failure is an answer, and has effects. */
+/* K11: if it fails, it is made anew under the same id.  With an else branch its failure is an answer, and has effects. */
 static bool is_made_anew(const ApplyEntry *entry)
 {
 	struct command_reader reader = open_command(entry);
 	struct operation operation;
 
-	if ((reader.header.features & (ENTRY_FEATURE_TABLES | ENTRY_FEATURE_STEPS)) == 0)
+	if ((reader.header.features & ENTRY_FEATURE_TABLES) == 0)
 		return false;
 	while (command_next(&reader, &operation) == DECODE_OK)
 		if (operation.branch == BRANCH_ELSE)
@@ -704,8 +621,6 @@ static void fold_numbered(Fold *fold, const ApplyEntry *entry, const struct entr
 	if (entry->given_up)
 	{
 		void_number(fold, header);
-		if (is_definition(entry))
-			engine_of_tables()->skip_ddl(entry->slot);
 		result->outcome = APPLY_GIVEN_UP;
 		return;
 	}
@@ -760,11 +675,10 @@ static void note_point(Fold *fold, uint64 slot)
 	state_points_add(&state->points, (struct state_point){slot, (uint64) state->rows, state->hash});
 }
 
-/* W7, W18, V4: whether what comes next is for another transaction. */
-static bool is_full(const Fold *fold, const ApplyEntry *next)
+/* V4: whether what comes next is for another transaction. */
+static bool is_full(const Fold *fold)
 {
-	return fold->details_bytes >= RESULT_DETAILS_MAX || fold->is_full || fold->policy_changed ||
-		   is_definition(next);
+	return fold->details_bytes >= RESULT_DETAILS_MAX || fold->policy_changed;
 }
 
 int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state, ApplyResult *results,
@@ -779,12 +693,7 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	fold.own_session = own_session;
 	fold.details_context = details_context;
 	load_rows(&fold, entries, n);
-	/* T10: the engines keep their state in the apply worker, and the range deleter's entry does not concern them. */
-	foreach_engine (engine, begin_batch)
-		if (worker_kind != WORKER_RANGE_DELETER)
-			engine->begin_batch((ReplayTarget){&state->applied, &state->hash, &state->definition,
-											   &fold.is_full, results_refuse_outdated});
-	for (i = 0; i < n && (i == 0 || !is_full(&fold, &entries[i])); i++)
+	for (i = 0; i < n && (i == 0 || !is_full(&fold)); i++)
 	{
 		enum session_verdict verdict =
 			session_fold(&state->sessions, &state->config, entries[i].slot, &entries[i].entry);
@@ -805,9 +714,6 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	if (fold.policy_changed)
 		policy_note_change(state);
 	state->applied = entries[i - 1].slot;
-	foreach_engine (engine, end_batch)
-		if (worker_kind != WORKER_RANGE_DELETER)
-			engine->end_batch(state->applied);
 	note_point(&fold, state->applied);
 	return n_results;
 }

@@ -8,7 +8,6 @@
 #include "utils/snapmgr.h"
 
 #include "store/apply/worker.h"
-#include "store/engine/engine.h"
 #include "store/shared/workers.h"
 
 /* An error restarts the worker, which then finds the same request. */
@@ -27,8 +26,6 @@ void apply_adopt_clone_if_asked(ApplyWorker *apply)
 	{
 		apply_begin_transaction("adopting a clone");
 		PushActiveSnapshot(GetTransactionSnapshot());
-		foreach_engine (engine, adopt_clone)
-			engine->adopt_clone(donor);
 		store_write_store_id(&store_id);
 		apply->log_place_noted = log_place_write(&store_id);
 		PopActiveSnapshot();

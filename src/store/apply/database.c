@@ -18,9 +18,7 @@
 #include "utils/snapmgr.h"
 
 #include "store/apply/worker.h"
-#include "store/catalog/pinned_settings.h"
 #include "store/catalog/store_tables.h"
-#include "store/engine/applied_tables.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -126,9 +124,6 @@ void apply_override_settings(void)
 	};
 
 	worker_override_settings(settings, lengthof(settings));
-	replicated_pin_settings_for_life();
-	/* what the function of an index may name is what it could when the index was defined */
-	SetConfigOption("search_path", replicated_schema_name(), PGC_SUSET, PGC_S_OVERRIDE);
 }
 
 Oid apply_find_extension(void)

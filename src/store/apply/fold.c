@@ -14,11 +14,11 @@
 #include "store/apply/history.h"
 #include "store/apply/large_delete.h"
 #include "store/apply/policy.h"
-#include "store/apply/term.h"
 #include "base/bytes.h"
 #include "store/catalog/kv_scan.h"
 #include "libs/command/leases.h"
 #include "libs/command/shards.h"
+#include "store/legacy/table_engines.h"
 #include "store/shared/backlog_board.h"
 #include "store/shared/tid_cache.h"
 
@@ -63,7 +63,6 @@ void fold_init(Fold *fold, ApplyState *state, int n_keys)
 	fold->details_bytes = 0;
 	fold->policy_changed = false;
 	fold->state = state;
-	fold->is_full = false;
 }
 
 static ApplyRow probe_for(const struct operation *operation, const char *key, uint32 key_length)
@@ -462,14 +461,14 @@ static bool has_cluster_version(void)
 
 /*
  * All of a store, but for its own partition: what is declared of the nodes is no user's data.  In the first epoch an older
- * version may be among them, which knows no such thing; not after a recovery, whose count must stay (T6), nor in primary mode,
+ * version may be among them, which knows no such thing; not after a recovery, whose count must stay (T6), nor in the primary mode of 0.7.0,
  * nor with privileges, quotas or a cluster version.
  */
 static StoreClear what_is_cleared(const ApplyState *state, const struct operation *operation)
 {
 	if (operation_type(operation)->scope == SCOPE_PARTITION)
 		return CLEAR_PARTITION;
-	if (state->config.epoch > 1 || policy_is_in_use() || recoveries_read() > 0 || applied_term_exists() ||
+	if (state->config.epoch > 1 || policy_is_in_use() || recoveries_read() > 0 || engines_have_term() ||
 		has_cluster_version())
 		return CLEAR_ALL_BUT_MEMBERS;
 	return CLEAR_ALL;

@@ -7,7 +7,6 @@
 #include "pg_compat.h"
 #include "store/apply/apply.h"
 #include "store/catalog/policy_rows.h"
-#include "store/engine/engine.h"
 
 /* A row's value for as long as it is looked at. */
 typedef struct Value
@@ -28,7 +27,6 @@ typedef struct Fold
 	uint64 own_session; /* of this node: its clients wait for details */
 	Size details_bytes; /* kept for them so far */
 	MemoryContext details_context;
-	bool is_full;        /* see ReplayTarget */
 	bool policy_changed; /* by the last command, which therefore ends the batch (V4) */
 	Value purged_key;    /* at which the last purge has reached its limit, or empty */
 } Fold;

@@ -16,8 +16,8 @@
 #include "store/apply/worker.h"
 #include "store/catalog/kv_scan.h"
 #include "store/catalog/store_tables.h"
-#include "store/engine/controller.h"
 #include "store/shared/expiry_board.h"
+#include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
 /* F4: a TTL or a history needs a leader, so such a row must not wait for a single node's first command. */
@@ -79,7 +79,7 @@ static void check_empty(const char *name)
 /* U29: in physical mode only the primary applies, so there is nobody to agree with. */
 bool base_is_agreed(const struct paxos_base *rows, const struct paxos_config *config)
 {
-	return controller != NULL ? rows->slot <= config->base.slot : base_fits(rows, &config->base);
+	return paxoskv_physical ? rows->slot <= config->base.slot : base_fits(rows, &config->base);
 }
 
 void base_read(struct paxos_base *base, Recount *recount, uint64 *loads)

@@ -163,23 +163,6 @@ void apply_publish_results(ApplyWorker *apply, ApplyResult *results, int n)
 	ConditionVariableBroadcast(&paxos_shared->applied_cv);
 }
 
-void results_refuse_outdated(void)
-{
-	Answered answered = {0};
-
-	LWLockAcquire(paxos_shared->map_lock, LW_EXCLUSIVE);
-	for (uint32 i = 0; i < paxos_shared->map_size; i++)
-	{
-		uint32 index = *shmem_map_entry(i);
-		Request *request = index == 0 ? NULL : shmem_request(index - 1);
-
-		if (request != NULL && request->of_tables)
-			finish_request(request, OUTCOME_OK, &(ApplyResult){.succeeded = false}, &answered);
-	}
-	LWLockRelease(paxos_shared->map_lock);
-	answers_wake(&answered);
-}
-
 /* O, V6: whether a command that is next in its session may have had no effect all the same. */
 static bool may_be_void(ApplyWorker *apply, const Request *request)
 {

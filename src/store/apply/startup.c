@@ -17,10 +17,8 @@
 #include "store/apply/large_delete.h"
 #include "store/apply/policy.h"
 #include "store/apply/shards.h"
-#include "store/apply/term.h"
 #include "store/apply/worker.h"
 #include "store/catalog/store_tables.h"
-#include "store/engine/engine.h"
 #include "store/legacy/table_engines.h"
 #include "store/shared/backlog_board.h"
 #include "store/shared/expiry_board.h"
@@ -142,9 +140,6 @@ static void read_state(ApplyWorker *apply)
 	check_cluster(apply, &state);
 	if (paxoskv_physical)
 		forget_engines(&state);
-	applied_term_start(state.applied);
-	foreach_engine (engine, start)
-		engine->start(state.applied);
 	PopActiveSnapshot();
 	worker_end_transaction();
 	apply->state = state;
@@ -170,13 +165,11 @@ static void read_members(ApplyWorker *apply)
 		members_read(&apply->state.config.cluster_id, &apply->declared);
 		apply->recoveries = recoveries_read();
 		apply->recovered_end = recoveries_read_end();
-		applied_term_read_all();
 		archives_publish(true);
 		if (apply->state.stored)
 			policy_load(&apply->state);
 		PopActiveSnapshot();
 		worker_end_transaction();
-		applied_term_publish(apply->state.applied);
 	}
 	PG_CATCH();
 	{
@@ -250,8 +243,6 @@ static bool try_to_read_state(ApplyWorker *apply)
 		return false;
 	read_members(apply);
 	publish_applied(apply);
-	foreach_engine (engine, wake)
-		engine->wake();
 	return true;
 }
 
@@ -370,8 +361,7 @@ static void wait_for_loader(void)
 {
 	SnapshotSide *loader = &paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING];
 
-	while (pg_atomic_read_u32(&loader->pid) != 0 && pg_atomic_read_u32(&loader->is_staging) == 0 &&
-		   !apply_is_hold_asked())
+	while (pg_atomic_read_u32(&loader->pid) != 0 && !apply_is_hold_asked())
 	{
 		apply_wait(APPLY_MISSING_POLL_MS);
 		(void) worker_reload_settings();

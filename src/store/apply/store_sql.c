@@ -12,7 +12,6 @@
 #include "store/catalog/kv_scan.h"
 #include "libs/command/partitions.h"
 #include "paxos/formation.h"
-#include "store/engine/engine.h"
 
 enum
 {
@@ -107,7 +106,6 @@ bool store_read_state(ApplyState *state)
 	state->place = *(ItemPointer) DatumGetPointer(column(0, 8));
 	read_diverged(state->diverged);
 	read_config(&state->config);
-	state->definition = engines_schema_version();
 	state_points_add(&state->points, (struct state_point){state->applied, (uint64) state->rows, state->hash});
 	state->stored = true;
 	return true;

@@ -1,5 +1,5 @@
 /*
- * takeover.c - replaces what belongs to the old cluster in a restored state: leases, locks, membership and the primary's term (Z2).
+ * takeover.c - replaces what belongs to the old cluster in a restored state: leases, locks and membership (Z2).
  */
 #include "postgres.h"
 
@@ -12,10 +12,8 @@
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/policy_rows.h"
 #include "libs/command/shards.h"
-#include "store/engine/engine.h"
 #include "store/shards/state/state.h"
 #include "store/shared/backup_board.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/clock.h"
 
@@ -165,7 +163,6 @@ static void end_leases(StringInfo operations)
 	}
 }
 
-/* The term becomes vacant, and this node, which is the first to have the data, is asked to take it. */
 static void replace_cluster_keys(StringInfo operations, const List *own_keys)
 {
 	ListCell *cell;
@@ -177,17 +174,15 @@ static void replace_cluster_keys(StringInfo operations, const List *own_keys)
 		const Key *key = lfirst(cell);
 
 		/*
-		 * The policy, the version, the transaction IDs and the age of request IDs belong to the data.  So do a shard's ranges, although it
+		 * The policy, the version and the age of request IDs belong to the data.  So do a shard's ranges, although it
 		 * is detached now (N14).
 		 */
 		if (strncmp(key->name, POLICY_PREFIX, strlen(POLICY_PREFIX)) == 0 ||
 			strncmp(key->name, VERSION_PREFIX, strlen(VERSION_PREFIX)) == 0 ||
-			strcmp(key->name, PRIMARY_KEY_XIDS) == 0 || strcmp(key->name, OLD_REQUESTS_KEY) == 0 ||
+			strcmp(key->name, OLD_REQUESTS_KEY) == 0 ||
 			strncmp(key->name, SHARD_PREFIX, strlen(SHARD_PREFIX)) == 0)
 			continue;
 		add_delete(operations, MEMBERS_PARTITION, key->name);
-		if (strcmp(key->name, PRIMARY_KEY_TERM) == 0)
-			add(operations, policy_operation(OPERATION_PUT, key->name, psprintf("0 %d", paxoskv_node_id)));
 	}
 	foreach (cell, own_keys)
 		add(operations,
@@ -206,6 +201,4 @@ void takeover_state(ApplyState *state, const struct paxos_config *config, const 
 	state->sessions.n = 0;
 	apply_own(state, (struct operation *) operations.data, operations.len / (int) sizeof(struct operation),
 			  GetCurrentTimestamp() + UNIX_EPOCH_US);
-	foreach_engine (engine, end_restore)
-		engine->end_restore();
 }

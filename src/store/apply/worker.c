@@ -24,7 +24,6 @@
 #include "store/apply/large_delete.h"
 #include "store/apply/policy.h"
 #include "store/apply/shards.h"
-#include "store/apply/term.h"
 #include "store/apply/worker.h"
 #include "store/catalog/store_tables.h"
 #include "libs/log/log.h"
@@ -32,9 +31,7 @@
 #include "store/shared/backlog_board.h"
 #include "store/shared/expiry_board.h"
 #include "store/shared/injection.h"
-#include "store/engine/engine.h"
 #include "store/legacy/table_engines.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -47,7 +44,6 @@
 typedef enum BatchOutcome
 {
 	BATCH_DONE,
-	BATCH_REPEAT,   /* at once: a command has no effect (W7), or has to be queued (M46) */
 	BATCH_RETRY,    /* the surroundings */
 	BATCH_DOUBTFUL, /* they or itself */
 	BATCH_BROKEN,   /* its own fault */
@@ -94,7 +90,6 @@ static int apply_in_transaction(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	n_results =
 		apply_fold(entries, n, paxos_shared->map_session, state, apply->results, apply->details_context);
 	store_write_state(state);
-	applied_term_read();
 	archives_publish(state->members_changed);
 	if (!apply->log_place_noted)
 		apply->log_place_noted = log_place_write(&state->store_id);
@@ -165,10 +160,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 
 		apply->log_place_noted = false;
 		backlog_forget_all();
-		if (engines_want_retry(error))
-			outcome = BATCH_REPEAT;
-		else
-			outcome = judge_error(apply, entries[0].slot, error);
+		outcome = judge_error(apply, entries[0].slot, error);
 		strlcpy(message, error->message, size);
 		FreeErrorData(error);
 	}
@@ -193,13 +185,10 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	events_publish(apply_revision(&state));
 	injection_point("batch_unannounced");
 	shards_publish();
-	applied_term_publish(state.applied);
 	if (state.members_changed)
 		apply_publish_members(apply);
 	apply->state.members_changed = false;
 	apply_publish_results(apply, apply->results, n_results);
-	foreach_engine (engine, wake)
-		engine->wake();
 	events_wake();
 	flush_publish();
 	if (first) /* D3: from now on the database follows one log */
@@ -273,8 +262,6 @@ static bool apply_entries(ApplyWorker *apply, ApplyEntry *entries, int n)
 		if (apply_stop_if_diverged(apply) || apply_is_hold_asked())
 			return false;
 		outcome = try_entries(apply, entries, n, message, sizeof(message));
-		if (outcome == BATCH_REPEAT)
-			continue;
 		if (outcome == BATCH_DONE && apply->state.applied == entries[n - 1].slot)
 			return true;
 		if (outcome == BATCH_DONE)
@@ -323,8 +310,8 @@ static void apply_batch(ApplyWorker *apply)
 
 /* ---------------------------------------------------------------- loop */
 
-/* Takes what is there, up to a batch.  An entry that is still coming in stays with the reader.  Returns false if more may be there. */
-static bool collect_batch(ApplyWorker *apply)
+/* Takes what is there, up to a batch.  An entry that is still coming in stays with the reader. */
+static void collect_batch(ApplyWorker *apply)
 {
 	uint64 bytes = 0;
 
@@ -334,11 +321,10 @@ static bool collect_batch(ApplyWorker *apply)
 		ApplyEntry *entry = &apply->entries[apply->n_entries];
 
 		if (!feed_read(&apply->feed, &entry->slot, &entry->entry))
-			return true;
+			return;
 		bytes += entry->entry.length;
 		apply->n_entries++;
 	}
-	return false;
 }
 
 /* In physical mode the WAL keeper does this, because it also runs on a standby. */
@@ -422,8 +408,6 @@ void paxoskv_apply_main(Datum arg)
 
 	for (;;)
 	{
-		bool is_drained;
-
 		apply_check_interrupts();
 		(void) worker_reload_settings();
 		injection_point(worker_name(APPLY_WORKER));
@@ -443,7 +427,7 @@ void paxoskv_apply_main(Datum arg)
 				apply_report(apply, DATABASE_READY, false, "");
 			feed_reader_ask(&apply->feed, apply->state.applied + 1, TopMemoryContext);
 		}
-		is_drained = collect_batch(apply);
+		collect_batch(apply);
 		if (apply->n_entries > 0)
 		{
 			apply_batch(apply);
@@ -451,10 +435,7 @@ void paxoskv_apply_main(Datum arg)
 			MemoryContextReset(apply->details_context);
 			MemoryContextReset(apply->batch_context);
 			MemoryContextSwitchTo(apply->batch_context);
-			/* M45: by going on at once, apply would reach each early commit before its receipt is there. */
-			if (!prepare_segments() && is_drained &&
-				pg_atomic_read_u64(&primary_board->early_slot) >= apply->state.applied)
-				apply_wait(2 * EARLY_COMMIT_GATHER_MS);
+			(void) prepare_segments();
 			continue;
 		}
 		if (prepare_segments())

@@ -59,7 +59,6 @@ ArchiveBatch archive_read(uint64 slot)
 {
 	const struct paxos_config *config = current_config();
 	ArchiveBatch batch = {.cluster_id = config->cluster_id, .base_slot = config->base.slot};
-	uint64 healed;
 
 	/* A node that is cut off would otherwise seem to have nothing new. */
 	request_check_admission(REQUEST_READ, false);
@@ -69,10 +68,7 @@ ArchiveBatch archive_read(uint64 slot)
 	else
 		batch.first_slot = client_read_entries(slot, &batch.entries);
 	drop_unapplied(&batch);
-	batch.backup_needed = Max(revision_of(PRIMARY_KEY_ADOPTED), revision_of(RECOVERIES_KEY));
-	/* The log is complete across a healing, but an archiver would leave a gap if it had yet to reach that slot. */
-	if ((healed = revision_of(PRIMARY_KEY_HEALED)) < slot)
-		batch.backup_needed = Max(batch.backup_needed, healed);
+	batch.backup_needed = revision_of(RECOVERIES_KEY);
 	return batch;
 }
 
@@ -102,7 +98,7 @@ bool archive_drop(const char *name)
 	return client_submit_own(&delete, 1, "", 0).rows_removed > 0;
 }
 
-/* Outside primary mode, an idle cluster keeps the revision and the state hash of its backup, and scripts may compare them. */
+/* An idle cluster of keys keeps the revision and the state hash of its backup, and scripts may compare them. */
 void backup_report(TimestampTz backup_at)
 {
 	struct operation put =

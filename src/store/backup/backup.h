@@ -45,7 +45,7 @@ typedef struct ArchiveBatch
 {
 	struct paxos_id cluster_id;
 	uint64 base_slot;     /* the cluster's log has never had an earlier entry */
-	uint64 backup_needed; /* the state changed outside of the log, or a node healed, at this slot; or 0 */
+	uint64 backup_needed; /* the state changed outside of the log at this slot; or 0 */
 	uint64 first_slot;    /* of the entries; after the requested one if that has been trimmed */
 	StringInfoData entries;
 } ArchiveBatch;

@@ -13,8 +13,6 @@
 #include "store/shared/workers.h"
 #include "store/snapshot/send.h"
 
-/* More could take the background workers that the node needs for snapshots. */
-#define BACKUPS_MAX 2
 #define PAUSE_FACTOR 14
 
 static void write_chunk(SnapshotChunkKind kind, uint8 table, const void *payload, uint64 length)

@@ -185,11 +185,6 @@ JobKind job_kind(void)
 	return own_job->kind;
 }
 
-Oid job_user(void)
-{
-	return own_job->user;
-}
-
 void job_write(const void *head, Size head_length, const void *rest, Size rest_length, bool is_urgent)
 {
 	shm_mq_iovec parts[] = {{head, head_length}, {rest, rest_length}};

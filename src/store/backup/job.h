@@ -41,8 +41,6 @@ extern JobResult job_finish(BackupJob *job);
 /* Connects to the database, calls "work", and reports its result or error. */
 extern void job_run(JobResult (*work)(void));
 extern JobKind job_kind(void);
-/* Returns the role that has started the job. */
-extern Oid job_user(void);
 /* Sends both parts as one message. */
 extern void job_write(const void *head, Size head_length, const void *rest, Size rest_length, bool is_urgent);
 /* Reads the backend's messages as one stream.  Its end is an error. */

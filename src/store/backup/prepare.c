@@ -13,7 +13,7 @@
 #include "store/client/members.h"
 #include "store/client/request.h"
 #include "libs/command/shards.h"
-#include "store/engine/engine.h"
+#include "store/catalog/store_tables.h"
 #include "store/shared/clock.h"
 
 #define POLL_MS 20
@@ -62,28 +62,21 @@ static const char *find_key(void)
 	return found;
 }
 
-/*
- * Returns a slot at which the cluster held no data, or 0 if that cannot be told yet.  The catalogs are read after the snapshot was
- * taken, so they show every transaction that was no longer in the queue.
- */
+/* Returns a slot at which the cluster held no data. */
 static uint64 check_empty(void)
 {
 	const char *found;
 	uint64 slot;
 
 	PushActiveSnapshot(GetLatestSnapshot());
-	InvalidateCatalogSnapshot();
-	slot = engines_have_unreplayed() ? 0 : store_applied_slot();
+	slot = store_applied_slot();
 	found = find_key();
-	foreach_engine (engine, find_data)
-		found = found != NULL ? found : engine->find_data();
 	if (found != NULL)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_IN_USE), errmsg("cannot restore into a cluster that holds data"),
-			 errdetail("It has %s. Nothing was changed.", found),
-			 errhint("Restore into a new cluster, or delete all keys and replicated objects first. To bring "
-					 "back only some data, add --partition, --prefix or --table to \"paxosctl restore\".")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE), errmsg("cannot restore into a cluster that holds data"),
+				 errdetail("It has %s. Nothing was changed.", found),
+				 errhint("Restore into a new cluster, or delete all keys first. To bring "
+						 "back only some data, add --partition or --prefix to \"paxosctl restore\".")));
 	PopActiveSnapshot();
 	return slot;
 }

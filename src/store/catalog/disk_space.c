@@ -71,13 +71,6 @@ TableSize disk_size_of(Oid table)
 	return measure(table, true);
 }
 
-uint64 disk_occupied_by(Oid table)
-{
-	TableSize size = measure(table, false);
-
-	return size.rows + size.indexes;
-}
-
 /* Some file systems report no size. */
 uint64 disk_free_bytes(void)
 {

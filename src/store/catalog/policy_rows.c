@@ -82,13 +82,6 @@ char *policy_read(const char *key, uint64 *revision)
 	return value;
 }
 
-bool policy_has_row(const char *key)
-{
-	uint64 revision;
-
-	return policy_read(key, &revision) != NULL;
-}
-
 bool policy_exists(void)
 {
 	uint64 revision;

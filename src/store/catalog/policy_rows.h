@@ -54,7 +54,6 @@ extern Usage usage_from_text(const char *text, uint32 length);
 
 /* Returns the value of a key of MEMBERS_PARTITION and sets its revision, or returns NULL and sets 0. */
 extern char *policy_read(const char *key, uint64 *revision);
-extern bool policy_has_row(const char *key);
 /* Returns whether a policy was ever set.  Raises 0A000 if its format is unknown. */
 extern bool policy_exists(void);
 /* Returns the names of the partitions that have a row of that kind, but no more than max_count unless that is 0. */

@@ -10,8 +10,6 @@
 #define BACKUP_ROLE "paxoskv_backup"
 #define SHARD_ROLE "paxoskv_shard"
 
-extern bool is_predefined_role(const char *name);
-
 /* Whether the current user has the privileges of that role.  A superuser does even if the role does not exist. */
 extern bool user_has_role(const char *name);
 

@@ -279,11 +279,6 @@ static uint64 row_bytes(const SnapshotTable *table, const SnapshotRow *row)
 	return bytes;
 }
 
-void snapshot_writer_begin_relation(SnapshotWriter *writer, Relation relation)
-{
-	begin_writing(writer, NULL, relation, 0);
-}
-
 TupleTableSlot *snapshot_writer_slot(SnapshotWriter *writer)
 {
 	TupleTableSlot *slot = writer->slots[writer->n_slots];

@@ -87,7 +87,6 @@ extern void snapshot_writer_begin(SnapshotWriter *writer, const SnapshotTable *t
 /* The same into new files, which are to take the place of the table's: snapshot_rewrite_finish(). */
 extern void snapshot_writer_begin_anew(SnapshotWriter *writer, const SnapshotTable *table);
 /* Into any other table: the caller fills the slot, and says how many bytes that was. */
-extern void snapshot_writer_begin_relation(SnapshotWriter *writer, Relation relation);
 extern TupleTableSlot *snapshot_writer_slot(SnapshotWriter *writer);
 extern void snapshot_writer_add(SnapshotWriter *writer, uint64 bytes);
 

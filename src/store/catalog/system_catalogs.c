@@ -19,7 +19,6 @@
 #include "utils/guc.h"
 #include "utils/snapmgr.h"
 
-#include "store/catalog/pinned_settings.h"
 #include "store/catalog/system_catalogs.h"
 
 static List *scan_dependencies(Oid catalog, Oid object, bool incoming)
@@ -54,11 +53,6 @@ static List *scan_dependencies(Oid catalog, Oid object, bool incoming)
 List *dependencies_of(Oid catalog, Oid object)
 {
 	return scan_dependencies(catalog, object, false);
-}
-
-List *dependents_of(Oid catalog, Oid object)
-{
-	return scan_dependencies(catalog, object, true);
 }
 
 Oid extension_schema(Oid extension)
@@ -98,7 +92,7 @@ static List *fetch_first_column(const char *sql, const char *argument)
 /* An error restores the user and the settings when it aborts the transaction or subtransaction. */
 List *catalog_query(const char *sql, const char *argument)
 {
-	int settings = replicated_pin_settings();
+	int settings = NewGUCNestLevel();
 	int security;
 	Oid user;
 	List *values;
@@ -114,7 +108,7 @@ List *catalog_query(const char *sql, const char *argument)
 	values = fetch_first_column(sql, argument);
 	PopActiveSnapshot();
 	SetUserIdAndSecContext(user, security);
-	replicated_unpin_settings(settings);
+	AtEOXact_GUC(true, settings);
 	return values;
 }
 

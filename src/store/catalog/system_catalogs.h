@@ -17,7 +17,6 @@ typedef struct Dependency
 
 /* Return lists of Dependency: what the object or any of its columns depends on, and what depends on it. */
 extern List *dependencies_of(Oid catalog, Oid object);
-extern List *dependents_of(Oid catalog, Oid object);
 
 extern Oid extension_schema(Oid extension);
 

@@ -82,8 +82,6 @@ CallKind call_kind_of(const struct operation *operations, uint32 n_operations)
 	for (uint32 i = 0; i < n_operations; i++)
 		if (operation_is_of_shards(&operations[i]))
 			return CALL_TRANSACTION;
-		else if (operation_type(&operations[i])->writes && !operation_is_of_keys(&operations[i]))
-			return operations[i].value_kind == VALUE_SQL ? CALL_DEFINITION : CALL_ROWS;
 	for (uint32 i = 0; i < n_operations; i++)
 		if (operations[i].branch != BRANCH_ALWAYS || operation_only_reads(&operations[i]) ||
 			operation_type(&operations[i])->is_condition)

@@ -109,8 +109,6 @@ extern ReadLevel client_await_standby(ReadLevel level);
 extern void (*client_await_keys)(void);
 /* Waits until this node has applied the slot, but gives up at the deadline, or as soon as apply cannot go on.  Returns false if the tables may lack it. */
 extern bool client_try_await_applied(uint64 slot, uint64 deadline);
-/* Waits briefly until the applied slot covers all that this node has committed as the primary (M45).  Never fails. */
-extern void client_await_early_commits(void);
 
 /* R7: a call of the executor, whose gets share a read index. */
 typedef struct QueryRun

@@ -56,8 +56,6 @@ static struct
 
 static void note_applied(const Request *request)
 {
-	if (request_has_lost_conflict(request))
-		return;
 	late_errors_note_command(request->slot);
 	applied.count++;
 	applied.session = request->session;
@@ -109,10 +107,6 @@ void client_raise_cancelled_late(MemoryContext context)
 
 void client_check_write_allowed(void)
 {
-	/* The command has been submitted on the primary already, if an index function or a default submits one. */
-	if (worker_kind == WORKER_SCHEMA_REPLAY)
-		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
-						errmsg("cannot execute a paxoskv write during replay")));
 	client_check_session_may_write("a paxoskv write");
 	PreventCommandIfReadOnly("a paxoskv write");
 	PreventCommandIfParallelMode("a paxoskv write");
@@ -178,7 +172,7 @@ static void check_text(const char *bytes, uint32 length)
 	(void) pg_verify_mbstr(PG_UTF8, bytes, (int) length, false);
 }
 
-/* Casts can make a text of bytes that are no UTF8, and apply would stop at it on all nodes.  Rows are checked where they are made. */
+/* Casts can make a text of bytes that are no UTF8, and apply would stop at it on all nodes. */
 static void check_texts(const Submission *submission)
 {
 	if (submission->fence != NULL)
@@ -289,8 +283,7 @@ static void take_details(const Request *request, ClientResult *result)
 	else if (taken)
 		memcpy(copy, request->details, length);
 	if (!taken)
-		client_raise_result_lost(request->session, request->number, request->slot,
-								 "there is not enough memory for its results");
+		client_raise_result_lost(request->session, request->number, request->slot, LOSS_OUT_OF_MEMORY);
 	result->details = copy;
 	result->details_length = length;
 }
@@ -366,22 +359,7 @@ static void check_result(const Submission *submission, const Request *request)
 		slot_is_the_result(submission->command.operations, submission->command.n_operations))
 		return;
 	client_raise_result_lost(request->session, request->number, request->slot,
-							 request->details_lost ? "its results are too large to return"
-												   : "the apply worker exited before reporting the result");
-}
-
-/* W18: whether a new definition keeps it from effect; not that of one itself. */
-static bool is_of_tables(const Submission *submission)
-{
-	bool checks = false;
-
-	for (uint32 i = 0; i < submission->command.n_operations; i++)
-	{
-		if (submission->command.operations[i].value_kind == VALUE_SQL)
-			return false;
-		checks |= submission->command.operations[i].precondition == PRECONDITION_DEFINITION;
-	}
-	return checks;
+							 request->details_lost ? LOSS_TOO_LARGE : LOSS_APPLY_EXITED);
 }
 
 static bool is_governed(const Submission *submission)
@@ -425,7 +403,6 @@ static pg_noinline bool submit(const Submission *submission, uint32 size, uint64
 	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
 	{
 		encode_for_log(submission, shmem_request_data(request), size);
-		request->of_tables = is_of_tables(submission);
 		request->is_governed = is_governed(submission);
 		request->can_fail = has_operation(&submission->command, operation_can_fail);
 		request_run(request, deadline);
@@ -705,14 +682,6 @@ ClientResult client_submit(const struct operation *operations, uint32 n_operatio
 	return deferred_writes_add(operations, n_operations, request_id_length);
 }
 
-/* Of the last command that ended with FATE_OVER_QUOTA. */
-static QuotaExcess last_excess;
-
-void command_raise_over_quota(void)
-{
-	client_raise_over_quota(&last_excess, REFUSED_COMMAND);
-}
-
 void command_raise_transaction_id_used(void)
 {
 	ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -737,7 +706,6 @@ static CommandFate fate_of(Request *request)
 		case OUTCOME_STALE:
 			return FATE_REFUSED;
 		case OUTCOME_OVER_QUOTA:
-			memcpy(&last_excess, request->details, sizeof(last_excess));
 			return FATE_OVER_QUOTA;
 		case OUTCOME_CONFLICT:
 		case OUTCOME_TOO_OLD:
@@ -782,11 +750,7 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 	{
 		encode_for_log(&submission, shmem_request_data(request), size);
 		request->is_governed = is_governed(&submission);
-		request->of_tables = false;
-		request->may_end_early = watch->may_end_early && !has_request_id && !request->is_governed;
 		HOLD_INTERRUPTS();
-		if (watch->before_submit != NULL)
-			watch->before_submit(watch->argument);
 		request_run_while(request, watch->keep_waiting, watch->argument);
 		fate = fate_of(request);
 		*slot = request->slot;

@@ -56,7 +56,7 @@ typedef enum CommandFate
 	FATE_APPLIED,
 	FATE_FAILED,     /* no effect: a precondition did not hold */
 	FATE_ID_USED,    /* no effect: its request ID belongs to another command, or was given up */
-	FATE_OVER_QUOTA, /* no effect; command_raise_over_quota() says why */
+	FATE_OVER_QUOTA, /* no effect */
 	FATE_REFUSED,    /* no effect: it was withdrawn, or the cluster cannot take it at the moment */
 	FATE_CHOSEN,     /* it is in the log, but the wait ended before it was applied */
 	FATE_UNKNOWN
@@ -64,13 +64,9 @@ typedef enum CommandFate
 
 typedef struct CommandWatch
 {
-	/* Called, unless NULL, right before the command is handed over.  No error is raised after that. */
-	void (*before_submit)(void *argument);
 	/* Called every few milliseconds, with interrupts held. */
 	bool (*keep_waiting)(bool is_chosen, void *argument);
 	void *argument;
-	/* For a transaction of the primary: FATE_APPLIED may be returned before apply has reached the slot (M45). */
-	bool may_end_early;
 } CommandWatch;
 
 /*
@@ -80,7 +76,6 @@ typedef struct CommandWatch
 extern CommandFate command_submit_watched(const struct operation *operations, uint32 n_operations,
 										  const char *request_id, const CommandWatch *watch, uint64 *slot);
 
-pg_noreturn extern void command_raise_over_quota(void);
 /* For FATE_ID_USED, if the ID was paxoskv.transaction_id. */
 pg_noreturn extern void command_raise_transaction_id_used(void);
 

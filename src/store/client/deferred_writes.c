@@ -68,26 +68,7 @@ bool deferred_writes_is_wanted(void)
 		   (paxoskv_in_transaction == IN_TRANSACTION_JOIN && compat_in_transaction_block());
 }
 
-void deferred_writes_begin(void)
-{
-	Assert(!joined.in_attempt);
-	joined.in_attempt = true;
-	joined.first = joined.n;
-	discard(&joined.seen);
-	discard(&joined.checked);
-}
-
 static uint64 bytes_of(const struct operation *operation);
-
-void deferred_writes_end(void)
-{
-	while (joined.n > joined.first)
-		joined.bytes -= bytes_of(&joined.operations[--joined.n]);
-	joined.in_attempt = false;
-	joined.first = 0;
-	discard(&joined.seen);
-	discard(&joined.checked);
-}
 
 /* If all its calls were rolled back, a transaction commits like one that has made none, unless it is serializable. */
 static uint32 count_operations(void)

@@ -44,10 +44,6 @@ extern bool deferred_writes_have_deleted_checked(void);
 /* Drops the waiting writes of a key that a later put has written immediately.  The checks that it has passed now expect its revision. */
 extern void deferred_writes_supersede(const struct operation *put, const List *checks, uint64 revision);
 
-/* The scope of an attempt: every write is deferred, earlier ones are invisible, and the end drops all that it has added. */
-extern void deferred_writes_begin(void);
-extern void deferred_writes_end(void);
-
 /* All that waits, in its order; good until the next write, or the end of a savepoint. */
 extern const struct operation *deferred_writes_operations(uint32 *n);
 

@@ -374,16 +374,23 @@ void client_raise_too_old(Request *request)
 			 errhint("Read the data to see whether it took effect. To run it again, use a new request ID.")));
 }
 
-void client_raise_result_lost(uint64 session, uint64 number, uint64 slot, const char *why)
+void client_raise_result_lost(uint64 session, uint64 number, uint64 slot, ResultLoss loss)
 {
+	static const char *const reasons[] = {[LOSS_TOO_LARGE] = "its results are too large to return",
+										  [LOSS_OUT_OF_MEMORY] = "there is not enough memory for its results",
+										  [LOSS_APPLY_EXITED] =
+											  "the apply worker exited before reporting the result"};
 	char name[COMMAND_NAME_MAX];
 
 	tagged_name(session, number, name);
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-			 errmsg("the command was applied, but its result is not available"),
-			 errdetail("Command %s was applied in slot %llu; %s.", name, (unsigned long long) slot, why),
-			 errhint("Do not repeat it. Read the data to see its current state.")));
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+		 errmsg("the command was applied, but its result is not available"),
+		 errdetail("Command %s was applied in slot %llu; %s.", name, (unsigned long long) slot,
+				   reasons[loss]),
+		 errhint("Do not repeat it. Read the data to see its current state."),
+		 loss == LOSS_TOO_LARGE ? err_generic_string(PG_DIAG_CONSTRAINT_NAME, RESULT_SIZE_CONSTRAINT) : 0));
 }
 
 void client_raise_result_forgotten(uint64 slot)

@@ -50,8 +50,19 @@ extern void client_check_command_bytes(uint64 bytes);
 /* 40003 for a numbered command; why: a sentence. */
 pg_noreturn extern void client_raise_unknown(Request *request, const char *why);
 
+/* Why the result of an applied command is not available. */
+typedef enum ResultLoss
+{
+	LOSS_TOO_LARGE,
+	LOSS_OUT_OF_MEMORY,
+	LOSS_APPLY_EXITED
+} ResultLoss;
+
+/* The error for LOSS_TOO_LARGE has this as its constraint name, by which other shards recognize it. */
+#define RESULT_SIZE_CONSTRAINT "result_size"
+
 /* 40003: applied, but what it did is not known any more (X6). */
-pg_noreturn extern void client_raise_result_lost(uint64 session, uint64 number, uint64 slot, const char *why);
+pg_noreturn extern void client_raise_result_lost(uint64 session, uint64 number, uint64 slot, ResultLoss loss);
 
 /* 40003: likewise, of a repeated request id. */
 pg_noreturn extern void client_raise_result_forgotten(uint64 slot);

@@ -739,24 +739,6 @@ static bool wait_for_leader(MembersView *view, uint32 node_id, bool is_automatic
 	return present_leader() == node_id;
 }
 
-/*
- * G8, G9.  A view shows an override only a moment after the new leader, so a request for this epoch or the one before counts too.
- * Nor can the primary tell while it has not applied the start of the epoch, before which such a request lies.
- */
-static bool primary_defers(const MembersView *view)
-{
-	const struct declared_set *declared = &view->declared;
-	bool is_named = declared->leader != 0 && !declared->leader_is_automatic &&
-					(view->overrides_preferences || declared->leader_epoch + 1 >= view->config.epoch);
-
-	if (declared->n_options == 0)
-		return false;
-	return view->declared_slot < view->config.start ||
-		   preference_outranks(declared, present_leader(), (uint32) paxoskv_node_id) ||
-		   (is_named && declared->leader != (uint32) paxoskv_node_id &&
-			preference_is_outranked(declared, &view->config, declared->leader));
-}
-
 /* Installs the error callback once an administrator's request is in the log, because the leader may act on it even after its withdrawal. */
 static uint32 transfer_leader(uint32 node_id, TransferCause cause, ErrorContextCallback *unknown_outcome)
 {
@@ -778,8 +760,6 @@ static uint32 transfer_leader(uint32 node_id, TransferCause cause, ErrorContextC
 		node_id = choose_leader(view, leader_id);
 	do /* another change may come first, and end the epoch */
 	{
-		if (cause == TRANSFER_FOR_PRIMARY && primary_defers(view))
-			return present_leader();
 		check_target(view, node_id);
 		declare_leader(view, node_id, is_automatic);
 		unknown_outcome->arg = psprintf(

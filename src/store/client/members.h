@@ -61,8 +61,7 @@ extern struct paxos_id client_force_new_cluster(const char *reason);
 typedef enum TransferCause
 {
 	TRANSFER_ON_REQUEST, /* an administrator's, which overrides preferences (G9) */
-	TRANSFER_AUTOMATIC,
-	TRANSFER_FOR_PRIMARY /* is given up if the leader is where it is on purpose */
+	TRANSFER_AUTOMATIC
 } TransferCause;
 
 /* Returns who leads.  node_id 0: the best placed other node.  55000 if it can't. */

@@ -17,7 +17,6 @@
 
 /* The names of the extension's own partitions begin with this. */
 #define OWN_PARTITIONS "paxoskv:"
-#define EARLY_COMMITS_WAIT_MS 250
 #define APPLY_POLL_MS 10
 /* R6: each read fetches the entries that it passes, so it must not burden the consensus worker with a large backlog. */
 #define PASSED_BYTES_MAX (1 << 20)
@@ -350,18 +349,6 @@ bool client_try_await_applied(uint64 slot, uint64 deadline)
 										   compat_wait_event("PaxoskvApplied"));
 	ConditionVariableCancelSleep();
 	return pg_atomic_read_u64(&paxos_shared->applied_slot) >= slot || !may_have_tables();
-}
-
-/* If apply is stuck, a session waits only once. */
-void client_await_early_commits(void)
-{
-	static uint64 awaited = 0;
-	uint64 slot = primary_board != NULL ? pg_atomic_read_u64(&primary_board->early_slot) : 0;
-
-	if (slot <= awaited)
-		return;
-	(void) client_try_await_applied(slot, clock_ms() + EARLY_COMMITS_WAIT_MS);
-	awaited = slot;
 }
 
 uint64 client_wait_for_applied(uint64 slot)

@@ -12,20 +12,9 @@
 /* The last field of the tags of our own advisory locks.  Those of users have 1 and 2. */
 typedef enum PrivateLock
 {
-	LOCK_TURN = 16,
 	LOCK_PREPARED = 17,
-	LOCK_TURN_SUBMITTING = 30,
-	LOCK_SERIALIZABLE_COMMIT = 31,
-	LOCK_SCHEMA_DDL = 32,
-	LOCK_SCHEMA_REPLAY = 33,
-	LOCK_SCHEMA_COMMIT = 34,
-	LOCK_SCHEMA_STORAGE = 35
+	LOCK_SERIALIZABLE_COMMIT = 31
 } PrivateLock;
-
-/* The number of objects for which the server's lock table is sized. */
-extern int locks_capacity(void);
-/* Calls "work", and releases the locks that it has taken. */
-extern void locks_release_after(void (*work)(void *argument), void *argument);
 
 /* The relations, other than system catalogs, that this backend has locked; possibly with duplicates.  Not cheap. */
 extern List *locks_relations(void);
@@ -35,15 +24,6 @@ extern void locks_release(const List *relations, LOCKMODE mode);
 
 /* Whether this transaction has locked it in that mode or a stronger one. */
 extern bool locks_held(Oid relation, LOCKMODE weakest);
-
-/*
- * Calls wait(argument), which waits for locks, and returns its error or NULL.  After an error, the caller must roll back its subtransaction.
- * Unlike a plain PG_CATCH(), this keeps a cancel request or statement timeout that coincides with the lock timeout.
- */
-extern ErrorData *locks_catch_error(void (*wait)(void *argument), void *argument);
-
-/* Calls wait(argument), which waits for a lock, with that lock_timeout.  Returns its error, or NULL; the transaction goes on. */
-extern ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int timeout_ms);
 
 /* Returns the processes whose locks keep that one waiting, as pg_blocking_pids() does.  Needs no transaction. */
 extern List *blockers_of(int pid);

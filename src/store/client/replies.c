@@ -27,7 +27,6 @@ static const PQcommMethods *next_methods = NULL;
 static PQcommMethods methods;
 static ReplyFilter reply_filter = NULL;
 static ReplyFilter overriding_filter = NULL;
-static ReplyListener reply_listener = NULL;
 static ReplyGate reply_gate = NULL;
 static ReplyGate tracker_gate = NULL;
 static void (*tracker_after_ready)(void) = NULL;
@@ -56,8 +55,6 @@ static int put_message(char type, const char *body, size_t length)
 	if ((reply_gate == NULL || reply_gate(type, body, length)) &&
 		(tracker_gate == NULL || tracker_gate(type, body, length)))
 		result = queue_message(type, body, length);
-	if (reply_listener != NULL)
-		reply_listener(type);
 	if (type == REPLY_READY_FOR_QUERY && tracker_after_ready != NULL)
 		tracker_after_ready();
 	return result;
@@ -87,12 +84,6 @@ void replies_set_filter(ReplyFilter filter)
 void replies_set_override(ReplyFilter filter)
 {
 	overriding_filter = filter;
-	replies_install();
-}
-
-void replies_set_listener(ReplyListener listener)
-{
-	reply_listener = listener;
 	replies_install();
 }
 

@@ -21,15 +21,11 @@
 
 /* Called before a message is sent.  Returns the body to send in its place, or NULL to leave it alone. */
 typedef StringInfo (*ReplyFilter)(char type, const char *body);
-/* Called after a message has been put into the send buffer. */
-typedef void (*ReplyListener)(char type);
-
 /* Called after the filter.  Returns false to drop the message, and may send others with replies_send(). */
 typedef bool (*ReplyGate)(char type, const char *body, size_t length);
 
 /* There is one of each.  They are never called in a process that has no client connection. */
 extern void replies_set_filter(ReplyFilter filter);
-extern void replies_set_listener(ReplyListener listener);
 extern void replies_set_gate(ReplyGate gate);
 /* Sets or removes a second filter, which goes first.  The other one does not see the messages that it replaces. */
 extern void replies_set_override(ReplyFilter filter);

@@ -22,10 +22,6 @@
 #include "store/shared/settings.h"
 #include "store/shared/waiters.h"
 
-/* How often a writer of replicated tables checks whether apply is queued for a table, and how long it then waits for apply. */
-#define OVERTAKE_INTERVAL_MS 40
-#define OVERTAKE_INTERVAL_MAX_MS 640
-#define OVERTAKE_WAIT_MS 10
 /* Nothing wakes a backend when its command is chosen, so request_run_while() polls for that. */
 #define WATCHED_POLL_MS 10
 
@@ -180,27 +176,6 @@ void request_release(int code, Datum arg)
 	shmem_request_drop(request, HOLD_CLIENT);
 }
 
-bool request_has_lost_conflict(const Request *request)
-{
-	return request->of_tables && request->outcome == OUTCOME_OK && !request->succeeded;
-}
-
-bool request_table_change_is_pending(void)
-{
-	bool found = false;
-
-	LWLockAcquire(paxos_shared->map_lock, LW_SHARED);
-	for (uint32 i = 0; i < paxos_shared->map_size && !found; i++)
-	{
-		uint32 index = *shmem_map_entry(i);
-		Request *request = index == 0 ? NULL : shmem_request(index - 1);
-
-		found = request != NULL && request->of_tables && pg_atomic_read_u64(&request->chosen_slot) != 0;
-	}
-	LWLockRelease(paxos_shared->map_lock);
-	return found;
-}
-
 /* Whether the command has no effect and never will; it is withdrawn if it still can be. */
 static bool is_without_effect(Request *request)
 {
@@ -214,8 +189,7 @@ static bool is_without_effect(Request *request)
 	return request->outcome == OUTCOME_REFUSED || request->outcome == OUTCOME_CONFLICT ||
 		   request->outcome == OUTCOME_GIVEN_UP || request->outcome == OUTCOME_TOO_OLD ||
 		   request->outcome == OUTCOME_STALE || request->outcome == OUTCOME_OVER_QUOTA ||
-		   request->outcome == OUTCOME_GUARDED || request->outcome == OUTCOME_FAILED ||
-		   request_has_lost_conflict(request);
+		   request->outcome == OUTCOME_GUARDED || request->outcome == OUTCOME_FAILED;
 }
 
 /* An interrupt came after the command was handed over; by now it may be applied. */
@@ -242,99 +216,12 @@ static void add_detail(void *arg)
 		errdetail("%s", client_explain_refusal(refused_as(request->kind, request->has_request_id)));
 }
 
-/* Returns apply's transaction if it is waiting for a table in a mode that the table's writers share.  This is only a hint. */
-static bool find_queued_apply(VirtualTransactionId *transaction)
-{
-	int procno = (int) pg_atomic_read_u32(&paxos_shared->apply_procno);
-	const volatile PGPROC *apply = procno != NO_PROC ? GetPGProcByNumber(procno) : NULL;
-
-	if (apply == NULL || apply->waitLock == NULL || apply->waitLockMode > RowExclusiveLock)
-		return false;
-	GET_VXID_FROM_PGPROC(*transaction, *apply);
-	return VirtualTransactionIdIsValid(*transaction);
-}
-
-static bool ends_only_lock_wait(int sqlstate)
-{
-	return sqlstate == ERRCODE_LOCK_NOT_AVAILABLE || sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED;
-}
-
-/*
- * An error_context_callback.  A FATAL error, such as termination or transaction_timeout, cannot be caught, and must not suggest
- * that a chosen command has failed.
- */
-static void mark_as_unknown(void *argument)
-{
-	if (!request_is_reporting_error() || ends_only_lock_wait(geterrcode()) || is_without_effect(argument))
-		return;
-	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
-	errdetail("The transaction's changes were submitted to the cluster, and may or may not be applied.");
-}
-
-static void wait_for_transaction(void *transaction)
-{
-	(void) VirtualXactLock(*(VirtualTransactionId *) transaction, true);
-}
-
-/*
- * An autocommit statement keeps its table locks while it waits for apply.  If DDL or VACUUM FULL queues for such a table, apply
- * queues behind that, and the three wait for each other (W24).  PostgreSQL resolves such a cycle without aborting anybody, by moving
- * apply ahead in the queue, but only if its deadlock detector sees all the waits.  So this backend briefly waits for apply's
- * transaction as a lock, with a deadlock_timeout short enough for the detector to run.
- *
- * Returns false if it has waited and apply is still in the same transaction.
- */
-static bool let_apply_overtake(Request *request)
-{
-	ErrorContextCallback callback = {error_context_stack, mark_as_unknown, request};
-	int users_timeout = DeadlockTimeout;
-	bool users_logging = log_lock_waits;
-	VirtualTransactionId transaction;
-	ErrorData *error;
-
-	if (pg_atomic_read_u64(&request->chosen_slot) == 0 || !IsTransactionState() ||
-		!find_queued_apply(&transaction))
-		return true;
-	DeadlockTimeout = 1;
-	log_lock_waits = false;
-	error_context_stack = &callback;
-	error = locks_wait_briefly(wait_for_transaction, &transaction, OVERTAKE_WAIT_MS);
-	error_context_stack = callback.previous;
-	log_lock_waits = users_logging;
-	DeadlockTimeout = users_timeout;
-	if (error != NULL && !ends_only_lock_wait(error->sqlerrcode))
-		ReThrowError(error);
-	SetLatch(MyLatch); /* the lock wait may have consumed the wakeup for the answer */
-	if (error == NULL)
-		return true;
-	FreeErrorData(error);
-	return false;
-}
-
-typedef struct OvertakeSchedule
-{
-	uint64 due_ms;
-	uint64 interval_ms;
-} OvertakeSchedule;
-
-/* The deadlock detector locks the whole lock table, so attempts that do not help become rarer. */
-static void overtake_if_due(Request *request, OvertakeSchedule *schedule)
-{
-	if (clock_ms() < schedule->due_ms)
-		return;
-	if (let_apply_overtake(request))
-		schedule->interval_ms = OVERTAKE_INTERVAL_MS;
-	else
-		schedule->interval_ms = Min(2 * schedule->interval_ms, OVERTAKE_INTERVAL_MAX_MS);
-	schedule->due_ms = clock_ms() + schedule->interval_ms;
-}
-
 /*
  * An interrupt's error is raised as it is if the request could be withdrawn.  If it could not, the command may be
  * applied, and the error becomes 40003.  The end of the connection can't be caught: the client gets the 40003 first, and
  * the connection ends right after it.
  */
-static void check_command_interrupts(Request *request, OvertakeSchedule *overtake)
+static void check_command_interrupts(Request *request)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ErrorContextCallback callback = {error_context_stack, add_detail, request};
@@ -347,8 +234,6 @@ static void check_command_interrupts(Request *request, OvertakeSchedule *overtak
 		error_context_stack = &callback;
 		CHECK_FOR_INTERRUPTS();
 		error_context_stack = callback.previous;
-		if (overtake != NULL)
-			overtake_if_due(request, overtake);
 	}
 	PG_CATCH();
 	{
@@ -375,10 +260,7 @@ static bool give_up(Request *request)
 static void wait_until_done(Request *request, uint64 deadline)
 {
 	long at_first = request_time_left(deadline);
-	OvertakeSchedule overtake = {.interval_ms = OVERTAKE_INTERVAL_MS};
 
-	if (request->of_tables)
-		overtake.due_ms = clock_ms() + OVERTAKE_INTERVAL_MS;
 	for (;;)
 	{
 		long left;
@@ -387,14 +269,13 @@ static void wait_until_done(Request *request, uint64 deadline)
 		if (shmem_request_state(request) == REQUEST_DONE)
 			return;
 		if (request->kind == REQUEST_COMMAND)
-			check_command_interrupts(request, request->of_tables ? &overtake : NULL);
+			check_command_interrupts(request);
 		else
 			CHECK_FOR_INTERRUPTS();
 		left = request_time_left(deadline);
 		if (left <= 0 && give_up(request))
 			return;
-		answers_await((uint64) (at_first - left),
-					  request->of_tables ? Min(left, OVERTAKE_INTERVAL_MS) : left);
+		answers_await((uint64) (at_first - left), left);
 	}
 }
 

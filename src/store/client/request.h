@@ -42,10 +42,6 @@ extern void request_run_while(Request *request, bool (*keep_waiting)(bool is_cho
 							  void *argument);
 /* Whether the command is known to be in the log and certain to be executed. */
 extern bool request_is_chosen(Request *request);
-/* Whether a request that is done was a change of replicated tables that had no effect. */
-extern bool request_has_lost_conflict(const Request *request);
-/* Whether a session of this node has submitted a change of replicated tables that is chosen and not applied yet. */
-extern bool request_table_change_is_pending(void);
 /* Lets go of it in any state; after an ERROR or FATAL too. */
 extern void request_release(int code, Datum arg);
 

@@ -25,6 +25,8 @@
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
+ClientOutcome (*client_final_outcome)(const char *id, uint32 length, bool waits) = NULL;
+
 /* One row of a table, found by its primary key. */
 typedef struct Lookup
 {

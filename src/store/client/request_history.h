@@ -45,4 +45,7 @@ extern uint64 client_request_count(uint32 *kept);
 /* Returns the revision of the newest request ID that this node has forgotten, or 0. */
 extern uint64 client_newest_dropped_request(void);
 
+/* Set in physical mode.  The command with this request ID was applied, but may only have announced a transaction, whose outcome then counts. */
+extern ClientOutcome (*client_final_outcome)(const char *id, uint32 length, bool waits);
+
 #endif /* PAXOSKV_CLIENT_REQUEST_HISTORY_H */

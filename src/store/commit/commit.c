@@ -1,8 +1,8 @@
 /*
- * commit.c - COMMIT of a transaction block that changed replicated tables or has pending writes to keys.
+ * commit.c - COMMIT of a transaction block that has deferred writes of keys.
  *
- * COMMIT takes the write set, rolls the local transaction back, and submits the write set as one command
- * (W2).  The client gets its reply once this node has applied the command.  A transaction that wrote keys and
+ * COMMIT takes the write set, rolls the local transaction back, and submits the write set as one command.
+ * The client gets its reply once this node has applied the command.  A transaction that wrote keys and
  * also changed local tables cannot be rolled back, and goes through two_phase.c instead.
  */
 #include "postgres.h"
@@ -24,18 +24,11 @@
 #include "store/commit/local_effects.h"
 #include "store/commit/serializable.h"
 #include "store/commit/two_phase.h"
-#include "store/engine/applied_tables.h"
-#include "store/engine/engine.h"
-#include "store/shared/primary_board.h"
+#include "store/shared/settings.h"
+
+void (*commit_await_wal)(uint64 end) = NULL;
 
 /* ---------------------------------------------------------------- recognizing statements */
-
-static RowsHeld rows_held(void)
-{
-	foreach_engine (engine, rows_held)
-		return engine->rows_held();
-	return ROWS_NONE;
-}
 
 /* Whether the transaction has something that only a command can commit. */
 static bool has_change(void)
@@ -43,7 +36,7 @@ static bool has_change(void)
 	uint32 n_writes;
 
 	(void) deferred_writes_operations(&n_writes);
-	return n_writes > 0 || rows_held() == ROWS_CHANGED;
+	return n_writes > 0;
 }
 
 bool commit_is_replicated(const PlannedStmt *command)
@@ -73,10 +66,6 @@ static WriteSet take_change(CommitAddition add_writes)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	/* This is SET CONSTRAINTS ALL IMMEDIATE.  Deferred triggers may still write. */
 	AfterTriggerSetState(makeNode(ConstraintsSetStmt));
-	foreach_engine (engine, take_changes)
-		change = engine->take_changes(read_set_checks);
-	if (change.n_rows == 0)
-		read_set_add_checks(&change);
 	PopActiveSnapshot();
 	read_set_check_keys();
 	add_writes();
@@ -131,12 +120,12 @@ static void submit(const WriteSet *change)
 
 void commit_refuse_conflict(void)
 {
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("could not commit because of concurrent changes"),
-			 errdetail("Another transaction, possibly on another node, changed the same rows or keys, or "
-					   "rows that a constraint depends on. Nothing was changed."),
-			 errhint("Retry the transaction.")));
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("could not commit because of concurrent changes"),
+		 errdetail(
+			 "Another transaction, possibly on another node, changed the same keys. Nothing was changed."),
+		 errhint("Retry the transaction.")));
 }
 
 /*
@@ -152,7 +141,7 @@ static bool needs_two_phases(void)
 	if (local_effects_has_changes())
 		return true;
 	foreach (cell, locks_relations())
-		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_RELATION && !replicated_is_table(lfirst_oid(cell)) &&
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_RELATION &&
 			locks_held(lfirst_oid(cell), RowShareLock))
 			return true;
 	return false;
@@ -176,16 +165,12 @@ static bool take_and_check(WriteSet *change, CommitAddition add_writes)
 		ReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
 	/* Nothing below records the ID, so paxos_outcome() would call these writes "not applied". */
-	if (paxoskv_transaction_id[0] != '\0' && change->n_operations > 0 && change->n_rows == 0 &&
-		(paxoskv_physical || pg_atomic_read_u64(&primary_board->term) != 0))
+	if (paxoskv_transaction_id[0] != '\0' && change->n_operations > 0 && paxoskv_physical)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot use paxoskv.transaction_id for deferred key writes %s",
-							   paxoskv_physical            ? "in physical mode"
-							   : IsolationIsSerializable() ? "alone in a serializable transaction"
-														   : "together with local changes"),
+						errmsg("cannot use paxoskv.transaction_id for deferred key writes in physical mode"),
 						errdetail("This transaction was rolled back."),
 						errhint("Write the keys with paxos_txn(), which takes a request ID.")));
-	if (change->n_rows == 0 && rows_held() == ROWS_NONE && needs_two_phases())
+	if (needs_two_phases())
 	{
 		two_phase_check();
 		return true;
@@ -193,14 +178,14 @@ static bool take_and_check(WriteSet *change, CommitAddition add_writes)
 	change->settings = session_keep_settings();
 	local_effects_check();
 	/* A key may carry a number from nextval(), which a crash must not hand out again.  A rollback flushes no WAL. */
-	if (change->n_rows == 0 && TransactionIdIsValid(GetTopTransactionIdIfAny()))
+	if (TransactionIdIsValid(GetTopTransactionIdIfAny()))
 	{
 		XLogFlush(XactLastRecEnd);
-		foreach_engine (engine, await_wal)
-			engine->await_wal(XactLastRecEnd);
+		if (commit_await_wal != NULL)
+			commit_await_wal(XactLastRecEnd);
 	}
 	if (change->n_operations > 0)
-		serializable_before_submit(true);
+		serializable_before_submit();
 	return false;
 }
 

@@ -1,5 +1,5 @@
 /*
- * commit.h - COMMIT of a transaction block that changed replicated tables or has pending writes to keys.
+ * commit.h - COMMIT of a transaction block that has deferred writes of keys.
  */
 #ifndef PAXOSKV_MULTIWRITER_OPTIMISTIC_COMMIT_H
 #define PAXOSKV_MULTIWRITER_OPTIMISTIC_COMMIT_H
@@ -13,6 +13,9 @@
 
 /* May add deferred writes once the deferred triggers have run. */
 typedef void (*CommitAddition)(void);
+
+/* Set in physical mode.  Waits until no failover can lose the WAL through that position, or raises an error. */
+extern void (*commit_await_wal)(uint64 end);
 
 /* Returns whether a top-level command is the COMMIT of such a block. */
 extern bool commit_is_replicated(const PlannedStmt *command);

@@ -1,5 +1,5 @@
 /*
- * local_effects.c - finds what a transaction did besides changing replicated tables.
+ * local_effects.c - finds what a transaction did besides its deferred writes of keys.
  *
  * The origin rolls its transaction back even when it commits, so anything else that the transaction did would
  * silently be lost.  Such a transaction is refused, except that its SET commands are repeated after the
@@ -33,7 +33,6 @@
 #include "pg_compat.h"
 #include "store/client/relation_locks.h"
 #include "store/commit/local_effects.h"
-#include "store/engine/applied_tables.h"
 
 /* A stack with one effect for each transaction nesting level that has any, innermost first. */
 typedef struct Note
@@ -142,7 +141,7 @@ pg_noreturn static void refuse_local_effect(const char *what)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot commit %s together with replicated changes", what),
+			 errmsg("cannot commit %s together with deferred writes of keys", what),
 			 errdetail("The changes are committed through the log and the local transaction is rolled back, "
 					   "so this would be lost. Nothing was changed."),
 			 errhint("Use a separate transaction.")));
@@ -151,7 +150,7 @@ pg_noreturn static void refuse_local_effect(const char *what)
 /* TOAST tables are ignored, because a write to one is also counted for the table that owns it. */
 static bool is_local_table(Oid relation)
 {
-	return !replicated_is_table(relation) && get_rel_relkind(relation) != RELKIND_TOASTVALUE;
+	return get_rel_relkind(relation) != RELKIND_TOASTVALUE;
 }
 
 /* ---------------------------------------------------------------- foreign tables */
@@ -342,17 +341,6 @@ SessionSettings *session_keep_settings(void)
 			kept->settings = lappend(kept->settings, setting);
 	}
 	return kept;
-}
-
-bool session_has_local_settings(void)
-{
-	int n;
-	struct config_generic **all = compat_guc_variables(&n);
-
-	for (int i = 0; i < n; i++)
-		if (all[i]->stack != NULL && all[i]->stack->state != GUC_SET)
-			return true;
-	return false;
 }
 
 void session_set_settings(const SessionSettings *kept)

@@ -58,9 +58,6 @@ extern SessionSettings *session_keep_settings(void);
 /* Applies them again in the current transaction. */
 extern void session_set_settings(const SessionSettings *settings);
 
-/* Whether the end of the transaction would undo a SET LOCAL. */
-extern bool session_has_local_settings(void);
-
 /* Counts calls of SET and set_config(), because scanning all settings after every statement is too slow. */
 extern uint64 session_sets;
 

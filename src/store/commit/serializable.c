@@ -1,17 +1,14 @@
 /*
- * serializable.c - SERIALIZABLE isolation across replicated and local tables (W25).
+ * serializable.c - SERIALIZABLE isolation across keys and local tables (W25).
  *
- * PostgreSQL's SSI cannot see a dependency that leads through the log: a transaction that writes replicated
- * rows is rolled back on its origin, and apply, which really writes them, is not serializable.  So a writer
- * commits only if what it has read is still current:
+ * PostgreSQL's SSI cannot see a dependency that leads through the log: a transaction that writes only keys is
+ * rolled back on its origin, and apply, which really writes them, is not serializable.  So a writer commits
+ * only if what it has read is still current:
  *
- * - A command carries a check that each replicated table that was read is unchanged since the snapshot.
+ * - The keys that plain queries have read are checked by key_queries.c.
  *
- * - A writer of local tables has no command, and makes the same check locally before it commits.
- *
- * - A writer of replicated tables checks that no change to the local rows that it has read has been
- *   committed.  It then counts as committed for SSI, so that later writers of those rows find its predicate
- *   locks.
+ * - A writer of keys checks that no change to the local rows that it has read has been committed.  It then
+ *   counts as committed for SSI, so that later writers of those rows find its predicate locks.
  *
  * A command takes effect only some time after that last check.  Commit locks keep serializable writers of
  * those local tables from committing in between.
@@ -28,11 +25,8 @@
 #include "storage/predicate.h"
 #include "storage/predicate_internals.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
-#include "utils/snapmgr.h"
 
 #include "pg_compat.h"
-#include "base/bytes.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
 #include "store/client/deferred_writes.h"
@@ -40,15 +34,13 @@
 #include "store/commit/key_queries.h"
 #include "store/commit/local_effects.h"
 #include "store/commit/serializable.h"
-#include "store/engine/applied_tables.h"
-#include "store/engine/engine.h"
+#include "store/shared/settings.h"
 
 /* ---------------------------------------------------------------- the read set */
 
 /* The tables that the current transaction has read. */
 static struct
 {
-	List *tables; /* OIDs of replicated tables, in TopTransactionContext */
 	LocalTables local_tables;
 	bool has_keys;         /* a plain query has read paxoskv.kv */
 	bool keys_are_checked; /* by the transaction's command */
@@ -61,24 +53,19 @@ static void reads_forget(void)
 	command_own_revisions = NIL;
 }
 
+/* Whether keys and tables can meet in one transaction. */
+static bool tracks_local_tables(void)
+{
+	return !paxoskv_physical && client_in_store_database();
+}
+
 static void reads_note_table(Oid table)
 {
-	MemoryContext context;
-
 	if (!IsolationIsSerializable() || table < FirstNormalObjectId)
 		return;
 	reads.has_keys |= table == store_find_relation("kv") && client_in_store_database();
-	if (!OidIsValid(replicated_schema()))
-		return;
-	if (!replicated_is_table(table))
-	{
-		if (get_rel_relkind(table) != RELKIND_VIEW)
-			reads.local_tables |= local_table_bit(table);
-		return;
-	}
-	context = MemoryContextSwitchTo(TopTransactionContext);
-	reads.tables = list_append_unique_oid(reads.tables, table);
-	MemoryContextSwitchTo(context);
+	if (tracks_local_tables() && get_rel_relkind(table) != RELKIND_VIEW)
+		reads.local_tables |= local_table_bit(table);
 }
 
 void read_set_note_plan(const PlannedStmt *plan)
@@ -127,75 +114,10 @@ static void note_reads_of_workers(void)
 	reads.in_parallel = false;
 }
 
-static const List *reads_replicated_tables(void)
-{
-	note_reads_of_workers();
-	return reads.tables;
-}
-
 static LocalTables reads_local_tables(void)
 {
 	note_reads_of_workers();
 	return reads.local_tables;
-}
-
-/*
- * Returns the table's name under the schema version that the command will carry.  The table is locked again
- * because ROLLBACK TO may have released the lock.
- */
-static const char *lock_and_name(Oid table)
-{
-	const char *name;
-
-	LockRelationOid(table, AccessShareLock);
-	name = get_rel_name(table);
-	if (name == NULL)
-		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-						errmsg("could not commit because of concurrent changes"),
-						errdetail("A table that the transaction read has been dropped. Nothing was changed."),
-						errhint("Retry the transaction.")));
-	return name;
-}
-
-List *read_set_checks(void)
-{
-	const List *tables = reads_replicated_tables();
-	uint64 slot = tables == NIL ? 0 : store_applied_slot();
-	List *checks = NIL;
-	ListCell *cell;
-
-	foreach (cell, tables)
-	{
-		struct operation *check = palloc0(sizeof(*check));
-		uint8 *operand = palloc(PRECONDITION_SLOT_BYTES);
-
-		put_u64(operand, slot);
-		check->kind = OPERATION_CHECK;
-		check->precondition = PRECONDITION_TABLE;
-		check->partition = lock_and_name(lfirst_oid(cell));
-		check->partition_length = (uint16_t) strlen(check->partition);
-		check->operand = (char *) operand;
-		check->operand_length = PRECONDITION_SLOT_BYTES;
-		checks = lappend(checks, check);
-	}
-	return checks;
-}
-
-void read_set_add_checks(WriteSet *change)
-{
-	const List *checks = read_set_checks();
-	struct operation definition;
-	ListCell *cell;
-
-	if (checks == NIL)
-		return;
-	foreach_engine (engine, make_schema_check)
-	{
-		(void) engine->make_schema_check(&definition);
-		write_set_add(change, &definition, 1);
-	}
-	foreach (cell, checks)
-		write_set_add(change, lfirst(cell), 1);
 }
 
 /* ---------------------------------------------------------------- commit locks */
@@ -270,7 +192,7 @@ void read_set_check_keys(void)
 	reads.keys_are_checked = true;
 }
 
-/* ---------------------------------------------------------------- writers of replicated tables */
+/* ---------------------------------------------------------------- writers of keys */
 
 /*
  * Returns whether a committed or prepared transaction has overwritten something that this one has read.
@@ -302,7 +224,7 @@ static bool has_stale_reads(void)
 	return stale;
 }
 
-void serializable_before_submit(bool rolls_back)
+void serializable_before_submit(void)
 {
 	if (!IsolationIsSerializable() || reads_local_tables() == 0)
 		return;
@@ -310,8 +232,6 @@ void serializable_before_submit(bool rolls_back)
 	if (has_stale_reads())
 		refuse_stale_reads("rows");
 	PreCommit_CheckForSerializationFailure();
-	if (!rolls_back)
-		return;
 	/*
 	 * Tell SSI that the transaction has committed.  Its predicate locks then outlive the rollback, which
 	 * finds no serializable transaction left to clean up.  If the command has no effect after all, others may
@@ -321,37 +241,10 @@ void serializable_before_submit(bool rolls_back)
 	outlasts_rollback = true;
 }
 
-void serializable_after_submit(void)
-{
-	release_commit_locks();
-	reads_forget();
-}
-
 /* ---------------------------------------------------------------- writers of local tables */
 
-/* Raises 40001 if apply has changed one of the tables since the transaction took its snapshot. */
-static void check_replicated_tables(const List *tables)
-{
-	uint64 snapshot_slot;
-	ListCell *cell;
-
-	Assert(tables != NIL);
-
-	PushActiveSnapshot(GetTransactionSnapshot());
-	snapshot_slot = store_applied_slot();
-	PopActiveSnapshot();
-	PushActiveSnapshot(GetLatestSnapshot());
-	foreach_engine (engine, has_changed)
-	{
-		foreach (cell, tables)
-			if (engine->has_changed(lfirst_oid(cell), snapshot_slot))
-				refuse_stale_reads("a multi-writer table");
-	}
-	PopActiveSnapshot();
-}
-
 /*
- * Apply can still overwrite the keys and tables that were read before the local changes become visible,
+ * Apply can still overwrite the keys that were read before the local changes become visible,
  * which for a prepared transaction may be much later.  A third transaction that saw the overwrite but not the
  * local changes would close a cycle.  So we set the flag by which SSI records a conflict out to a committed
  * transaction, and SSI then cancels transactions that miss the local changes.
@@ -367,7 +260,7 @@ static void assume_overwritten(void)
 	LWLockRelease(SerializableXactHashLock);
 }
 
-static void check_keys_before_commit(bool has_command)
+static void check_keys_before_commit(void)
 {
 	uint32 n_deferred;
 
@@ -375,32 +268,24 @@ static void check_keys_before_commit(bool has_command)
 	if (n_deferred == 0 && !((reads.has_keys || reads.in_parallel) && local_effects_has_changes()))
 		return;
 	note_reads_of_workers();
-	if (has_command)
-		read_set_check_keys();
-	else if (reads.has_keys && !reads.keys_are_checked)
+	if (reads.has_keys && !reads.keys_are_checked)
 		key_queries_check_local();
 	if (reads.has_keys)
 		assume_overwritten();
 }
 
-static void before_local_commit(bool has_command)
+static void before_local_commit(void)
 {
-	check_keys_before_commit(has_command);
-	if (!IsolationIsSerializable() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
-		!OidIsValid(replicated_schema()) || !local_effects_has_changes())
-		return;
-	acquire_commit_locks(local_effects_changed_tables(), MODE_OF_LOCAL_COMMIT);
-	if (reads_replicated_tables() == NIL)
-		return;
-	check_replicated_tables(reads_replicated_tables());
-	assume_overwritten();
+	check_keys_before_commit();
+	if (IsolationIsSerializable() && local_effects_has_changes() && tracks_local_tables())
+		acquire_commit_locks(local_effects_changed_tables(), MODE_OF_LOCAL_COMMIT);
 }
 
-void serializable_xact_event(XactEvent event, bool has_command)
+void serializable_xact_event(XactEvent event)
 {
 	/* The commit locks are kept across the origin's rollback, and released when the next transaction ends. */
 	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
-		before_local_commit(has_command);
+		before_local_commit();
 	else if (outlasts_rollback)
 		outlasts_rollback = false;
 	else

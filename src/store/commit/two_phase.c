@@ -6,7 +6,6 @@
  */
 #include "postgres.h"
 
-#include "access/relation.h"
 #include "access/twophase.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
@@ -17,7 +16,6 @@
 #include "storage/lock.h"
 #include "tcop/pquery.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 #include "utils/resowner.h"
 
 #include "store/catalog/store_tables.h"
@@ -28,8 +26,6 @@
 #include "store/commit/commit.h"
 #include "store/commit/local_effects.h"
 #include "store/commit/two_phase.h"
-#include "store/engine/applied_tables.h"
-#include "store/engine/engine.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
@@ -142,7 +138,7 @@ static void note_locks(void)
 	{
 		Oid schema = get_rel_namespace(lfirst_oid(cell));
 
-		if (OidIsValid(schema) && (schema == store || schema == replicated_schema()))
+		if (OidIsValid(schema) && schema == store)
 			locked_of_apply = lappend_oid(locked_of_apply, lfirst_oid(cell));
 	}
 	/* A read lock is all that keeps a table from being dropped under a view that is not committed yet. */
@@ -152,7 +148,7 @@ static void note_locks(void)
 
 /*
  * A prepared transaction keeps its locks, and this one waits for apply.  So it must not hold a lock that
- * apply needs for DDL, nor one that a VACUUM FULL could queue for with apply behind it (W24).
+ * a VACUUM FULL could queue for with apply behind it (W24).
  *
  * Releasing locks early is safe at XACT_EVENT_PRE_PREPARE.  Deferred triggers have fired and cursors are
  * closed, so the transaction will read nothing more, and it has changed no table that apply writes.
@@ -219,52 +215,6 @@ static void add_record(WriteSet *change, uint8 kind, const char *name)
 	};
 
 	write_set_add(change, &record, 1);
-}
-
-/* Returns whether a column has a type that is not built in, and so may be or contain a replicated type. */
-static bool has_user_type(Oid table)
-{
-	Relation relation = relation_open(table, NoLock);
-	bool found = false;
-
-	for (int i = 0; i < RelationGetNumberOfAttributes(relation); i++)
-		found |= TupleDescAttr(RelationGetDescr(relation), i)->atttypid >= FirstNormalObjectId;
-	relation_close(relation, NoLock);
-	return found;
-}
-
-/* Whether DDL on replicated objects may need a lock that the transaction keeps when it is prepared. */
-static bool may_block_ddl(void)
-{
-	ListCell *cell;
-
-	if (local_effects_has_new_dependencies())
-		return true;
-	foreach (cell, locked)
-		if (!list_member_oid(locked_of_apply, lfirst_oid(cell)) &&
-			get_rel_relkind(lfirst_oid(cell)) == RELKIND_RELATION &&
-			locks_held(lfirst_oid(cell), RowShareLock) && has_user_type(lfirst_oid(cell)))
-			return true;
-	return false;
-}
-
-/*
- * ALTER DOMAIN needs locks on the local tables that use the domain, which the prepared transaction keeps.
- * With a check of the schema version in the command, apply reports "no effect" before it runs such DDL (W18),
- * and the transaction is rolled back instead of blocking it (W24).
- */
-static void add_definition_check(WriteSet *change)
-{
-	struct operation check;
-
-	if (!OidIsValid(replicated_schema()) || !may_block_ddl())
-		return;
-	/* Before the first DDL there is nothing to block, and some nodes may not understand the check. */
-	foreach_engine (engine, make_schema_check)
-	{
-		if (engine->make_schema_check(&check))
-			write_set_add(change, &check, 1);
-	}
 }
 
 /* Runs PREPARE TRANSACTION from inside COMMIT, and starts a new transaction as roll_back() in commit.c does. */
@@ -341,12 +291,10 @@ void two_phase_commit(WriteSet *change)
 	ErrorData *error = NULL;
 	bool done;
 
-	Assert(change->n_rows == 0);
 	Assert(max_prepared_xacts > 0);
 
 	reserve_name();
 	note_locks();
-	add_definition_check(change);
 	add_record(change, OPERATION_PUT, held);
 	if (last_committed[0] != '\0')
 		add_record(change, OPERATION_DELETE, last_committed);

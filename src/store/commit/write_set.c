@@ -5,7 +5,7 @@
 
 #include "store/commit/write_set.h"
 
-const char *write_set_copy_bytes(const char *bytes, uint32 length)
+static const char *copy_bytes(const char *bytes, uint32 length)
 {
 	return length == 0 ? NULL : memcpy(MemoryContextAllocHuge(CurrentMemoryContext, length), bytes, length);
 }
@@ -24,10 +24,10 @@ void write_set_add(WriteSet *change, const struct operation *operations, uint32 
 		struct operation *to = &all[change->n_operations++];
 
 		*to = operations[i];
-		to->partition = write_set_copy_bytes(to->partition, to->partition_length);
-		to->key = write_set_copy_bytes(to->key, to->key_length);
-		to->value = write_set_copy_bytes(to->value, to->value_length);
-		to->operand = write_set_copy_bytes(to->operand, to->operand_length);
+		to->partition = copy_bytes(to->partition, to->partition_length);
+		to->key = copy_bytes(to->key, to->key_length);
+		to->value = copy_bytes(to->value, to->value_length);
+		to->operand = copy_bytes(to->operand, to->operand_length);
 	}
 	change->operations = all;
 }

@@ -27,7 +27,6 @@
  *	 credentials.c		the secret that the nodes share, and this one's certificate
  *	 dormant.c			a node that can't take part
  *	 snapshot.c			tables on their way (T5; consensus/snapshot.h has its other files)
- *	 control.c			in physical mode, the control state in place of the tables (U1, U25)
  *	 status.c			what everybody else may see
  *	 restore_state.c	whether the cluster is waiting for a restore
  *	 report.c			what the server's log is told of the cluster
@@ -58,14 +57,13 @@
 #include "base/log_limit.h"
 #include "libs/transport/coalesce.h"
 #include "libs/transport/transport.h"
-#include "store/engine/controller.h"
+#include "store/consensus/state_machine.h"
 #include "store/shared/feed.h"
 #include "store/shared/shmem.h"
 #include "libs/command/policy.h"
 
 /* X7: what this node announces to its peers. */
-#define NODE_FEATURES                                                                                        \
-	(FEATURE_VERSION(VERSION_CURRENT) | FEATURES_OF_VERSION_5 | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
+#define NODE_FEATURES (FEATURE_VERSION(VERSION_CURRENT) | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
 
 /* A read or an un-numbered command that waits in the worker, by request index. */
 typedef struct RequestQueue
@@ -386,14 +384,6 @@ extern void formation_step(ConsensusWorker *consensus);
 
 /* ---- consensus/database.c */
 
-/* The last slot that has been applied, and the last one whose effects are on disk. */
-extern uint64 database_applied_slot(const ConsensusWorker *consensus);
-extern uint64 database_flushed_slot(const ConsensusWorker *consensus);
-/* These two are for the worker's start: the slot after which apply resumes, and the last slot that it has ever applied. */
-extern uint64 database_restart_slot(const ConsensusWorker *consensus);
-extern uint64 database_highest_slot(const ConsensusWorker *consensus);
-/* The configuration that has been applied.  Read it under status_lock. */
-extern const struct paxos_config *database_config(const ConsensusWorker *consensus);
 /* Through which slot the database holds everything; what its cluster began with counts before the first command. */
 extern uint64 database_applied(ConsensusWorker *consensus);
 /* F5: the cluster has formed, perhaps in a life that ended there, and the log does not say yet where it begins. */
@@ -493,27 +483,6 @@ extern bool snapshot_stream_bytes(void *consensus, enum transport_stream which, 
 								  uint32 length);
 extern void snapshot_stream_end(void *consensus, enum transport_stream which, const char *reason);
 
-/* ---- consensus/control.c, only in physical mode */
-
-/* Loads the saved state.  A cluster that has just formed has none, and gets its first one from control_begin(). */
-extern void control_start(ConsensusWorker *consensus);
-extern void control_begin(ConsensusWorker *consensus, const struct paxos_config *config);
-/* The last slot that has been folded, and that of the saved state. */
-extern uint64 control_folded(const ConsensusWorker *consensus);
-extern uint64 control_saved(const ConsensusWorker *consensus);
-/* The configuration of the state that this life has loaded.  It has no members if there was none. */
-extern const struct paxos_config *control_saved_config(const ConsensusWorker *consensus);
-/* Folds what has been chosen, and proposes the next command. */
-extern void control_pump(ConsensusWorker *consensus);
-extern void control_resolved(ConsensusWorker *consensus, uint64 number, uint64 slot);
-extern void control_step(ConsensusWorker *consensus);
-extern uint64 control_next_deadline(const ConsensusWorker *consensus);
-/* These take the place of snapshot_stream_open() and its relatives. */
-extern void control_stream_open(void *consensus, enum transport_stream which, uint32 node_id);
-extern bool control_stream_bytes(void *consensus, enum transport_stream which, const uint8 *bytes,
-								 uint32 length);
-extern void control_stream_end(void *consensus, enum transport_stream which, const char *reason);
-
 /* ---- consensus/trim.c */
 
 extern void trim_start(ConsensusWorker *consensus);
@@ -602,5 +571,9 @@ extern void storage_watch_step(ConsensusWorker *consensus);
 extern void pulses_step(ConsensusWorker *consensus);
 extern void pulses_heard(ConsensusWorker *consensus, const struct term_pulse *pulse);
 extern uint64 pulses_next_deadline(void);
+
+/* ---- consensus/worker.c */
+
+extern void consensus_reload_if_asked(ConsensusWorker *consensus);
 
 #endif /* PAXOSKV_CONSENSUS_CONSENSUS_H */

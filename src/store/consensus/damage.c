@@ -44,14 +44,14 @@ static bool table_holds_what_is_missing(ConsensusWorker *consensus)
 {
 	const struct paxos_holes *holes = &consensus->state.paxos.holes;
 
-	return holes->n > 0 && holes->at[holes->n - 1].last <= database_restart_slot(consensus);
+	return holes->n > 0 && holes->at[holes->n - 1].last <= state_machine->position(consensus).restart;
 }
 
 /* D6: a cluster of one cuts off what is doubtful, unless the database has applied it; others are healed by peers. */
 void damage_settle(ConsensusWorker *consensus)
 {
 	const struct paxos_damage *damage = &consensus->state.paxos.damage;
-	uint64 applied = database_highest_slot(consensus);
+	uint64 applied = state_machine->highest_slot(consensus);
 	uint64 end = consensus->state.paxos.end;
 	struct plog_error error;
 	char detail[384];

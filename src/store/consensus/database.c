@@ -1,49 +1,23 @@
 /*
- * database.c - whether what the apply worker says of the database fits the log (D3, D6, T5).
+ * database.c - this node's tables as the state machine, and whether the state fits the log (D3, D6, T5).
  */
 #include "postgres.h"
+
+#include "miscadmin.h"
 
 #include "store/consensus/consensus.h"
 #include "store/legacy/table_engines.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
-/* In physical mode, the control state takes the place of the tables in each of these values. */
-
-uint64 database_applied_slot(const ConsensusWorker *consensus)
-{
-	return controller != NULL ? control_folded(consensus) : pg_atomic_read_u64(&paxos_shared->applied_slot);
-}
-
-uint64 database_flushed_slot(const ConsensusWorker *consensus)
-{
-	return controller != NULL ? control_saved(consensus) : pg_atomic_read_u64(&paxos_shared->flushed_slot);
-}
-
-uint64 database_restart_slot(const ConsensusWorker *consensus)
-{
-	return controller != NULL ? control_saved(consensus) : pg_atomic_read_u64(&paxos_shared->applied_slot);
-}
-
-uint64 database_highest_slot(const ConsensusWorker *consensus)
-{
-	return controller != NULL ? controller->folded_slot(&consensus->state.store_id)
-							  : pg_atomic_read_u64(&paxos_shared->applied_slot);
-}
-
-const struct paxos_config *database_config(const ConsensusWorker *consensus)
-{
-	return controller != NULL ? control_saved_config(consensus) : &paxos_shared->members.table_config;
-}
-
 /* Through which slot the database holds everything; what its cluster began with counts before the first command. */
 uint64 database_applied(ConsensusWorker *consensus)
 {
 	const struct paxos_config *config = formation_activated(&consensus->formation);
 	ApplyReport *report = &paxos_shared->report;
-	uint64 applied = database_applied_slot(consensus);
+	uint64 applied = state_machine->position(consensus).applied;
 
-	if (controller != NULL)
+	if (!state_machine->is_in_tables)
 		return applied;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	if (config != NULL && !report->has_state && report->base_known && base_fits(&report->base, &config->base))
@@ -234,7 +208,7 @@ void database_check(ConsensusWorker *consensus)
 	applied = database_applied(consensus);
 	LWLockAcquire(shared->status_lock, LW_SHARED);
 	/* U24: in physical mode the tables belong to no single log. */
-	ready = controller == NULL && report->database == DATABASE_READY;
+	ready = state_machine->is_in_tables && report->database == DATABASE_READY;
 	replaced = is_to_be_replaced(consensus);
 	foreign = ready && report->has_state && !replaced &&
 			  !paxos_id_equal(&report->store_id, &consensus->state.store_id);
@@ -259,9 +233,8 @@ void database_check(ConsensusWorker *consensus)
 		end = config->base.slot;
 	else
 		end = consensus->state.paxos.end;
-	/* The control state lies in the log's directory, so an old copy of that would agree with itself. */
-	if (controller != NULL)
-		applied = Max(applied, database_highest_slot(consensus));
+	if (!state_machine->is_in_tables)
+		applied = Max(applied, state_machine->highest_slot(consensus));
 	if (applied > end && applied != consensus->state.restoring && !consensus->state.paxos.damage.damaged &&
 		!replaced)
 		refuse_database_ahead(consensus, applied);
@@ -277,3 +250,79 @@ void database_check_joined(ConsensusWorker *consensus)
 	if (found != NULL && joining_is_under_way(consensus))
 		refuse_rows_of_others(consensus, found);
 }
+
+/* ---------------------------------------------------------------- the state machine */
+
+/* The apply worker knows where the database stands; chosen begins there (A5). */
+static void wait_for_apply_report(ConsensusWorker *consensus)
+{
+	for (;;)
+	{
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+		consensus_reload_if_asked(consensus);
+		if (reported_state() != DATABASE_UNKNOWN)
+			return;
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, -1, compat_wait_event("PaxoskvStart"));
+	}
+}
+
+static void start(ConsensusWorker *consensus)
+{
+	wait_for_apply_report(consensus);
+	database_check_version(consensus);
+	open_log(consensus);
+	snapshot_start(consensus);
+}
+
+static bool find_base(struct paxos_base *base, bool *has_earlier_keys)
+{
+	const PaxosShared *shared = paxos_shared;
+
+	*base = shared->report.base;
+	*has_earlier_keys = base->slot > 0 || shared->loads > shared->drops; /* a dump may have no keys */
+	return shared->report.database == DATABASE_READY && shared->report.base_known &&
+		   shared->report.base_loads == shared->loads;
+}
+
+static StatePosition position(const ConsensusWorker *consensus)
+{
+	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
+
+	return (StatePosition){applied, pg_atomic_read_u64(&paxos_shared->flushed_slot), applied,
+						   &paxos_shared->members.table_config};
+}
+
+static uint64 highest_slot(const ConsensusWorker *consensus)
+{
+	return position(consensus).applied;
+}
+
+static void step(ConsensusWorker *consensus)
+{
+	/* A lock may have kept apply from checking this before its first report. */
+	database_check_version(consensus);
+	snapshot_step(consensus);
+}
+
+/* C15: until the jump, what is declared is still the old cluster's. */
+static bool plan(ConsensusWorker *consensus, const struct plan_view *view, struct paxos_config *next)
+{
+	return !force_wants_jump(consensus) && plan_step(view, next);
+}
+
+static const StateMachine table_machine = {
+	.is_in_tables = true,
+	.start = start,
+	.find_base = find_base,
+	.position = position,
+	.highest_slot = highest_slot,
+	.step = step,
+	.next_deadline = snapshot_next_deadline,
+	.stream_open = snapshot_stream_open,
+	.stream_bytes = snapshot_stream_bytes,
+	.stream_end = snapshot_stream_end,
+	.plan = plan,
+};
+
+const StateMachine *state_machine = &table_machine;

@@ -77,8 +77,8 @@ static void on_event(ConsensusWorker *consensus, const struct paxos_event *event
 			status_publish(consensus, true);
 			break;
 		case PAXOS_EVENT_RESOLVED:
-			if (controller != NULL)
-				control_resolved(consensus, event->number, event->slot);
+			if (state_machine->resolved != NULL)
+				state_machine->resolved(consensus, event->number, event->slot);
 			requests_resolved(consensus, event->number, event->slot, event->ok,
 							  paxos_may_be_void(consensus->core));
 			break;

@@ -134,7 +134,7 @@ void find_log(ConsensusWorker *consensus)
 	struct paxos_id store_id;
 	LogPlace place;
 
-	if (controller != NULL || plog_is_there(consensus->log_directory, file_ops_posix()) ||
+	if (!state_machine->is_in_tables || plog_is_there(consensus->log_directory, file_ops_posix()) ||
 		!database_follows(consensus, &store_id, &place))
 		return;
 	if (place.upgraded && plog_is_there(place.directory, file_ops_posix()))

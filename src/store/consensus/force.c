@@ -68,8 +68,7 @@ static void judge(ConsensusWorker *consensus, char *refusal, size_t size)
 				 "The cluster was available a moment ago. Retry after %d seconds without a quorum.",
 				 OUTAGE_MS / 1000);
 	else if (consensus->status.damage.damaged || consensus->status.behind != 0 || consensus->loading ||
-			 primary_is_incomplete() || consensus->admission == ADMIT_DIVERGED ||
-			 consensus->admission == ADMIT_APPLY_STOPPED)
+			 consensus->admission == ADMIT_DIVERGED || consensus->admission == ADMIT_APPLY_STOPPED)
 		strlcpy(refusal, "This node's own log or data is incomplete or corrupt.", size);
 	else if (consensus_is_leaving(consensus))
 		strlcpy(refusal, "This node was removed from the cluster.", size);

@@ -41,13 +41,7 @@ static void take_base(ConsensusWorker *consensus)
 	bool restored;
 
 	LWLockAcquire(shared->status_lock, LW_SHARED);
-	/* In physical mode apply starts only after the first election, so it takes any keys over then (U29). */
-	known = controller != NULL || (shared->report.database == DATABASE_READY && shared->report.base_known &&
-								   shared->report.base_loads == shared->loads);
-	base = shared->report.base;
-	restored = controller != NULL
-				   ? controller->has_earlier_keys()
-				   : base.slot > 0 || shared->loads > shared->drops; /* a dump may have no keys */
+	known = state_machine->find_base(&base, &restored);
 	LWLockRelease(shared->status_lock);
 	consensus->formation.base_slot_min = restored ? (uint64) Max(GetCurrentTimestamp(), 0) : 0;
 	if (known != consensus->formation.base_known || (known && !base_same(&base, &consensus->formation.base)))
@@ -152,7 +146,7 @@ static bool begin_behind_base(ConsensusWorker *consensus, const struct paxos_con
 static struct paxos_config latest_config(ConsensusWorker *consensus, const struct paxos_config *config)
 {
 	struct paxos_config latest = *config;
-	const struct paxos_config *table = database_config(consensus);
+	const struct paxos_config *table = state_machine->position(consensus).config;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	if (table->n_members > 0 && table->epoch > config->epoch &&
@@ -168,8 +162,8 @@ static bool waits_for_table(ConsensusWorker *consensus, const struct paxos_confi
 {
 	struct paxos_config latest = latest_config(consensus, config);
 
-	if (controller != NULL || !consensus->state.paxos.damage.damaged || latest.epoch == config->epoch ||
-		pg_atomic_read_u32(&paxos_shared->fsync_was_off) != 0 ||
+	if (!state_machine->is_in_tables || !consensus->state.paxos.damage.damaged ||
+		latest.epoch == config->epoch || pg_atomic_read_u32(&paxos_shared->fsync_was_off) != 0 ||
 		pg_atomic_read_u64(&paxos_shared->flushed_slot) >= database_applied(consensus))
 		return false;
 	shmem_ask_for_flush();
@@ -185,8 +179,8 @@ static void activate(ConsensusWorker *consensus)
 		return;
 	database_check(consensus);
 	consensus->config = latest_config(consensus, config);
-	if (controller != NULL)
-		control_begin(consensus, &consensus->config);
+	if (state_machine->activate != NULL)
+		state_machine->activate(consensus);
 	if (consensus->config.epoch > 1)
 		formation_enter(&consensus->formation, &consensus->config);
 	epoch_publish(&consensus->config);

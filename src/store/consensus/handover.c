@@ -72,14 +72,14 @@ static bool is_done(ConsensusWorker *consensus)
 	return consensus->status.role != PAXOS_LEADER && consensus->status.leader_id != 0;
 }
 
-/* The term keeper has been asked to exit too, and needs the log to release this node's term first. */
+/* The steward has been asked to exit too, and needs the log to release this node's term first. */
 static bool is_releasing_term(const ConsensusWorker *consensus)
 {
 	static uint64 release_until_ms = 0;
 
 	if (release_until_ms == 0)
 		release_until_ms = consensus->now_ms + RELEASE_TERM_MS;
-	return consensus->now_ms < release_until_ms && primary_worker_is_running(TERM_KEEPER);
+	return consensus->now_ms < release_until_ms && primary_steward_is_running();
 }
 
 /* Otherwise the other nodes' writes would wait for it to expire. */
@@ -96,7 +96,7 @@ void handover_step(ConsensusWorker *consensus)
 	if (!ending_is_asked())
 	{
 		/* U25: in physical mode the leadership stays with the primary. */
-		if (controller == NULL)
+		if (state_machine->is_in_tables)
 			hand_over_if_stuck(consensus);
 		return;
 	}

@@ -8,9 +8,7 @@
 #include "utils/memutils.h"
 
 #include "store/consensus/consensus.h"
-#include "store/consensus/early_commit.h"
 #include "paxos/entry.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/watch.h"
 
@@ -18,10 +16,6 @@
 #define GATHER_WATCHED_MS 2
 #define GATHER_MS 10
 #define WATCHER_PAUSE_MS 1000
-/* The primary's transactions gather for longer, because replay has to open their tables for each batch. */
-#define GATHER_STEPS_MS 40
-/* Beyond this many entries that time is cut short, so that the node does not seem to lag. */
-#define GATHER_MANY_SLOTS 64
 /* A3, X4: bytes in flight to each follower. */
 #define WINDOW_BYTES PAXOS_MAX_WINDOW_BYTES
 /* A6: far above the sum of all windows. */
@@ -160,10 +154,6 @@ void host_pump_messages(ConsensusWorker *consensus)
 	}
 	while (paxos_next_message(consensus->core, &message))
 	{
-		/* M28: nobody may count on this node's tables, whether to trim, to promote it or to copy them. */
-		if ((message.type == PAXOS_HEARTBEAT || message.type == PAXOS_HEARTBEAT_REPLY) &&
-			primary_is_incomplete())
-			message.heartbeat.applied = 0;
 		if (consensus->transport == NULL)
 			continue;
 		/* All writes wait until the next epoch has begun, and its leader may be a voter that trails. */
@@ -183,12 +173,11 @@ void host_pump_messages(ConsensusWorker *consensus)
 /*
  * Entries for which a client of this node waits go on at once.  Others are applied at most once per gather_ms, so that a busy node
  * applies fewer, larger transactions.  After a quiet interval they are not delayed either, because a watcher may be waiting.
- * Early commits always are, so that their backends can finish first.
  */
 static void wake_apply(ConsensusWorker *consensus, bool at_once, uint64 gather_ms)
 {
 	static uint64 woken_ms = 0;
-	uint64 due_ms = (gather_ms == EARLY_COMMIT_GATHER_MS ? consensus->now_ms : woken_ms) + gather_ms;
+	uint64 due_ms = woken_ms + gather_ms;
 
 	if (at_once || consensus->now_ms >= due_ms ||
 		consensus->awaited_slot > pg_atomic_read_u64(&paxos_shared->applied_slot) || shmem_apply_is_awaited())
@@ -235,13 +224,6 @@ static void announce_waiters(ConsensusWorker *consensus, bool has_new_entries)
 	}
 }
 
-static bool has_steps(const struct paxos_entry *entry)
-{
-	struct entry_header header;
-
-	return entry_decode_header(entry, &header) && (header.features & ENTRY_FEATURE_STEPS) != 0;
-}
-
 /* V6: until the first change of the policy, a chosen command is certain to be applied. */
 static void note_policy(uint64 slot, const struct paxos_entry *entry)
 {
@@ -256,8 +238,7 @@ void host_pump_feed(ConsensusWorker *consensus)
 {
 	FeedWriter *feed = &consensus->feed;
 	uint64 last = consensus->chosen;
-	uint64 gather_ms = EARLY_COMMIT_GATHER_MS;
-	Answered answered = {0};
+	uint64 gather_ms = GATHER_MS;
 	bool wrote = false;
 	bool full = false;
 
@@ -278,20 +259,14 @@ void host_pump_feed(ConsensusWorker *consensus)
 		if (plog_read(consensus->log, feed->next_slot, &entry, &error) != PLOG_OK)
 			consensus_log_failed(consensus, &error);
 		wrote = true;
-		if (!early_commit_try(consensus, feed->next_slot, &entry, &answered))
-			gather_ms = Min(gather_ms, has_steps(&entry)         ? GATHER_STEPS_MS
-									   : has_watchers(consensus) ? GATHER_WATCHED_MS
-																 : GATHER_MS);
+		if (has_watchers(consensus))
+			gather_ms = GATHER_WATCHED_MS;
 		note_policy(feed->next_slot, &entry);
 		full = !feed_write(feed, &entry);
 		if (full)
 			break;
 		plog_release_reads(consensus->log);
 	}
-	if (wrote)
-		answers_wake(&answered);
-	if (feed->next_slot > consensus->applied + GATHER_MANY_SLOTS)
-		gather_ms = Min(gather_ms, GATHER_MS);
 	if (wrote || consensus->wake_apply_ms != 0)
 		wake_apply(consensus,
 				   full || (consensus->wake_apply_ms != 0 && consensus->now_ms >= consensus->wake_apply_ms),

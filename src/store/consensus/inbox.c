@@ -76,9 +76,9 @@ void inbox_poll(ConsensusWorker *consensus)
 		.on_disconnected = on_disconnected,
 		.on_state = on_state,
 		.on_pulse = on_pulse,
-		.on_stream_open = controller != NULL ? control_stream_open : snapshot_stream_open,
-		.on_stream_bytes = controller != NULL ? control_stream_bytes : snapshot_stream_bytes,
-		.on_stream_end = controller != NULL ? control_stream_end : snapshot_stream_end,
+		.on_stream_open = state_machine->stream_open,
+		.on_stream_bytes = state_machine->stream_bytes,
+		.on_stream_end = state_machine->stream_end,
 	};
 
 	consensus->is_in_inbox = true;

@@ -188,7 +188,6 @@ static void look(ConsensusWorker *consensus)
 {
 	struct Membership *own = consensus->members;
 	struct plan_view *view = &own->view;
-	TermView term = primary_read_view();
 
 	if (!is_leader(consensus))
 		own->leads_since_ms = 0;
@@ -198,19 +197,17 @@ static void look(ConsensusWorker *consensus)
 	view->declared = &consensus->declared;
 	view->leader_id = consensus->status.leader_id;
 	view->chosen = consensus->status.chosen;
-	view->needs_primary = term.term != 0;
-	view->primary_id = term.primary_id;
 	view->n_servers = 0;
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
 		add_member(consensus, view, i);
-	if (controller != NULL)
-		controller->adjust_plan(view);
+	if (state_machine->adjust_plan != NULL)
+		state_machine->adjust_plan(view);
 	add_newcomers(consensus, view);
 	view->replace = find_lost(consensus, view);
 	view->patient = is_patient(consensus, view);
 	view->outdated = consensus->config.epoch > 1 && own->declared_epoch < consensus->config.epoch;
 	/* In physical mode the primary heeds the preferences, and the leadership follows it. */
-	if (controller != NULL)
+	if (view->needs_primary)
 	{
 		own->handover_due_ms = UINT64_MAX;
 		return;
@@ -239,38 +236,6 @@ static void propose(ConsensusWorker *consensus, const struct paxos_config *next)
 	consensus->status_due = true;
 }
 
-/*
- * U11, U25: only the primary can read what has been declared, so any other leader hands over to it.  A change of the voters is proposed
- * only after the WAL voters have made it.
- */
-static void take_physical_step(ConsensusWorker *consensus)
-{
-	const struct plan_view *view = &consensus->members->view;
-	int place = config_find(&consensus->config, view->primary_id);
-	struct paxos_config next = consensus->config;
-
-	if (place < 0)
-		return;
-	if (view->primary_id != (uint32) paxoskv_node_id)
-	{
-		if (!plan_is_good(view, &next.members[place]))
-			return;
-		/* The primary may have been elected after it had become a WAL voter, but before the stop sign. */
-		next.members[place].learner = false;
-		next.first_leader = view->primary_id;
-		snprintf(next.reason, sizeof(next.reason), "node %u leads, as it is the primary", view->primary_id);
-	}
-	else if (!plan_step(view, &next))
-	{
-		(void) controller->permits(&consensus->config);
-		return;
-	}
-	else if (next.first_leader != view->primary_id || !controller->permits(&next))
-		return;
-	next.same_members = config_same_members(&consensus->config, &next);
-	propose(consensus, &next);
-}
-
 static void take_step(ConsensusWorker *consensus)
 {
 	struct Membership *own = consensus->members;
@@ -278,10 +243,7 @@ static void take_step(ConsensusWorker *consensus)
 
 	if (!may_change(consensus))
 		return;
-	if (controller != NULL)
-		take_physical_step(consensus);
-	/* C15: until the jump, what is declared is still the old cluster's. */
-	else if (!force_wants_jump(consensus) && plan_step(&own->view, &next))
+	if (state_machine->plan(consensus, &own->view, &next))
 	{
 		next.same_members = config_same_members(&consensus->config, &next);
 		propose(consensus, &next);

@@ -116,7 +116,7 @@ static bool create_transport(ConsensusWorker *consensus, char error[TRANSPORT_ER
 	explicit_bzero(secret, sizeof(secret));
 	if (consensus->transport == NULL)
 		return false;
-	transport_require_version(consensus->transport, shmem_cluster_version());
+	transport_require_version(consensus->transport, Max(shmem_cluster_version(), VERSION_OLDEST));
 	set_hints(consensus);
 	if (consensus->core != NULL)
 		transport_set_members(consensus->transport, &consensus->config);

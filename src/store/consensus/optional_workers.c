@@ -1,5 +1,5 @@
 /*
- * optional_workers.c - starts the workers of primary mode and of shards, which take worker slots only on clusters that use these.
+ * optional_workers.c - starts the shard worker, which takes a worker slot only on a shard.
  *
  * The consensus worker does this because it never waits for a lock or for the database.
  */
@@ -8,8 +8,6 @@
 #include "access/xlog.h"
 
 #include "store/consensus/consensus.h"
-#include "store/engine/engine.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/workers.h"
 
 /* A worker has this long to start before another one is launched.  A duplicate exits at once. */
@@ -30,9 +28,7 @@ static bool is_apply_missing(void)
 
 bool optional_workers_are_missing(void)
 {
-	return is_apply_missing() || is_shard_worker_missing() ||
-		   (primary_is_in_use() &&
-			(!primary_worker_is_running(TERM_KEEPER) || !primary_worker_is_running(REPLAY_WORKER)));
+	return is_apply_missing() || is_shard_worker_missing();
 }
 
 void optional_workers_step(ConsensusWorker *consensus)
@@ -48,12 +44,6 @@ void optional_workers_step(ConsensusWorker *consensus)
 		log_limit_pass(&failures, consensus->now_ms, NULL))
 		ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 					  errmsg("paxoskv could not start the shard worker"), errhint_worker_slots()));
-	for (WorkerId worker = TERM_KEEPER; worker <= REPLAY_WORKER && primary_is_in_use(); worker++)
-		if (!primary_worker_is_running(worker) && !worker_launch(worker) &&
-			log_limit_pass(&failures, consensus->now_ms, NULL))
-			ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-						  errmsg("paxoskv could not start the workers for replicated schemas"),
-						  errhint_worker_slots()));
 }
 
 uint64 optional_workers_next_deadline(ConsensusWorker *consensus)

@@ -8,7 +8,6 @@
 #include "storage/proc.h"
 
 #include "store/consensus/consensus.h"
-#include "store/engine/engine.h"
 #include "store/shared/backlog_board.h"
 #include "store/shared/logins.h"
 #include "store/shared/primary_board.h"
@@ -52,7 +51,7 @@ static bool is_stuck(const ConsensusWorker *consensus, pg_atomic_uint64 *turn_ms
 /* A single failure can be that of a source which is restarting. */
 static bool snapshots_keep_failing(const ConsensusWorker *consensus)
 {
-	return consensus->n_failed_snapshots >= 2 && (consensus->status.behind != 0 || primary_cannot_replay());
+	return consensus->n_failed_snapshots >= 2 && consensus->status.behind != 0;
 }
 
 static uint32 status_vitals(void)
@@ -76,7 +75,6 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 	uint32 vitals = VITAL_REPORTED | VITAL_TELLS_CONFIGURATION | pg_atomic_read_u32(&board->measured) |
 					pg_atomic_read_u32(&board->physical) | pg_atomic_read_u32(&board->reload) |
 					status_vitals();
-	int replay = (int) pg_atomic_read_u32(&primary_board->workers[REPLAY_WORKER]);
 
 	if (primary_active_term() != 0 && pg_atomic_read_u32(&primary_board->is_draining) == 0)
 		vitals |= VITAL_SERVES_AS_PRIMARY;
@@ -97,13 +95,8 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		vitals |= VITAL_APPLY_LAGS;
 	if (optional_workers_are_missing() ||
 		is_stuck(consensus, &board->measured_ms, paxoskv_election_timeout) ||
-		((primary_is_in_use() || paxoskv_physical) &&
-		 is_stuck(consensus, &board->term_keeper_ms, paxoskv_primary_timeout)))
+		(paxoskv_physical && is_stuck(consensus, &board->term_keeper_ms, paxoskv_primary_timeout)))
 		vitals |= VITAL_WORKER_MISSING;
-	if (engines_progress().builds_index)
-		vitals |= VITAL_BUILDS_UNIQUE_INDEX;
-	if (replay != NO_PROC && GetPGProcByNumber(replay)->waitLock != NULL)
-		vitals |= VITAL_REPLAY_BLOCKED;
 	return vitals;
 }
 
@@ -121,7 +114,7 @@ struct state_details own_details(const ConsensusWorker *consensus)
 		details.cleanup[kind] = backlog_board_report((enum backlog_kind) kind);
 	if (paxoskv_physical)
 	{
-		char *error = primary_read_replay_error();
+		char *error = primary_read_trouble();
 
 		strlcpy(details.replay_error, error, sizeof(details.replay_error));
 		pfree(error);

@@ -1,12 +1,11 @@
 /*
  * pulses.c - sends and echoes the pulses that extend the primary's lease while renewals are late (M2).
  *
- * The consensus worker does this because it keeps running while a flush of the log stalls, and the term keeper may not.
+ * The consensus worker does this because it keeps running while a flush of the log stalls, and the steward may not.
  */
 #include "postgres.h"
 
 #include "store/consensus/consensus.h"
-#include "store/engine/engine.h"
 #include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
@@ -64,7 +63,7 @@ static bool is_troubled(const ConsensusWorker *consensus)
 	bool was_slow = consensus->now_ms + (uint64) paxoskv_election_timeout < consensus->slow_until_ms;
 
 	return !consensus->is_in_inbox || consensus->sync_overdue || was_slow || consensus->admission != ADMIT ||
-		   !consensus->status.quorum || consensus->status.leader_id == 0 || primary_cannot_replay();
+		   !consensus->status.quorum || consensus->status.leader_id == 0;
 }
 
 void pulses_heard(ConsensusWorker *consensus, const struct term_pulse *pulse)

@@ -56,8 +56,7 @@ static Census take_census(const ConsensusWorker *consensus)
 	{
 		const struct paxos_peer_status *peer = &consensus->status.peers[i];
 		bool is_self = peer->node_id == (uint32) paxoskv_node_id;
-		bool has = is_self ? has_state(consensus) && !primary_is_incomplete()
-						   : peer->applied >= consensus->config.base.slot;
+		bool has = is_self ? has_state(consensus) : peer->applied >= consensus->config.base.slot;
 
 		census.somebody_has_it |= has;
 		if (consensus->config.members[i].learner)
@@ -125,7 +124,7 @@ bool force_wants_jump(ConsensusWorker *consensus)
 	const MembersBoard *board = &paxos_shared->members;
 	bool other;
 
-	if (controller != NULL || consensus->core == NULL)
+	if (!state_machine->is_in_tables || consensus->core == NULL)
 		return false;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	other = board->table_config.n_members > 0 &&

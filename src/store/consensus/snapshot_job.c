@@ -36,8 +36,7 @@ void snapshot_begin_job(ConsensusWorker *consensus, SnapshotSide *side, uint32 p
 	side->peer = peer;
 	side->started = GetCurrentTimestamp();
 	side->error[0] = '\0';
-	side->unfit = side->is_staged = false;
-	pg_atomic_write_u32(&side->is_staging, 0);
+	side->unfit = false;
 	pg_atomic_write_u64(&side->expected_end, 0);
 	pg_atomic_write_u64(&side->awaited_byte, 0);
 	side->store_id = consensus->state.store_id;

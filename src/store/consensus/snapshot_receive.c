@@ -5,8 +5,6 @@
  *	 the apply worker stands still -> a stream is dialed and a worker started -> it has loaded and verified the table
  *	 -> the log says "installing as of that slot", durably -> the worker commits, durably -> the log begins behind the
  *	 slot, the core is told -> the apply worker reads what there is now and goes on
- *
- * A staged load (M28) then returns to RECEIVE_LOADING, for the replicated schemas.  If that fails, the node loads another snapshot.
  */
 #include "postgres.h"
 
@@ -20,10 +18,9 @@
 #include "libs/command/clone.h"
 #include "libs/command/snapshot_format.h"
 #include "store/consensus/snapshot.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 
-/* A source that is not heard for so long is dropped.  If it is heard, it judges its own worker, which may be dumping a large schema. */
+/* A source that is not heard for so long is dropped.  If it is heard, it judges its own worker. */
 #define STALL_MS 30000
 /* How long to look for a node that can send its table before somebody who asked is told that there is none. */
 #define PATIENCE_MS 5000
@@ -31,8 +28,6 @@
 #define FOLLOWER_WAIT_MS 2000
 /* After a failure, at most; a node that failed is passed over as long where there is another. */
 #define RETRY_MAX_MS 10000
-/* If the stages fail, each attempt costs the source a dump, and perhaps all its rows.  paxos_resync() ends this pause. */
-#define STAGED_RETRY_MAX_MS 600000
 
 typedef enum Receiving
 {
@@ -54,7 +49,6 @@ struct Receiver
 	uint64 progress_ms; /* when the source last gave bytes or answered, or none were needed */
 	uint64 progress_at; /* how many had come by then */
 	uint64 check_ms;    /* when the worker was last checked for signs of work */
-	bool is_staging;    /* the first transaction of a staged load is committed */
 	/* merging with this node's own tables failed because of what they are: replace them without reading them */
 	bool replace;
 	bool waited; /* for a better source than there is */
@@ -112,8 +106,6 @@ static bool is_asked(ConsensusWorker *consensus)
 	asked = shared->asked != shared->answered;
 	consensus->receiver->answering = shared->asked;
 	LWLockRelease(paxos_shared->status_lock);
-	if (asked)
-		consensus->receiver->retry_ms = Min(consensus->receiver->retry_ms, consensus->now_ms + RETRY_MAX_MS);
 	if (asked && consensus->receiver->asked_ms == 0)
 		consensus->receiver->asked_ms = consensus->now_ms;
 	return asked;
@@ -241,8 +233,7 @@ static uint32 untried_source(ConsensusWorker *consensus)
 static void go_to(ConsensusWorker *consensus, Receiving step)
 {
 	consensus->receiver->step = step;
-	consensus->receiver->is_staging &= step != RECEIVE_IDLE;
-	consensus->loading = step != RECEIVE_IDLE && !consensus->receiver->is_staging;
+	consensus->loading = step != RECEIVE_IDLE;
 	consensus->loading_from =
 		step == RECEIVE_DIALING || step == RECEIVE_LOADING ? consensus->receiver->source : 0;
 	consensus->receiver->since_ms = consensus->receiver->progress_ms = consensus->now_ms;
@@ -260,7 +251,7 @@ static void release(ConsensusWorker *consensus, bool loaded)
 	go_to(consensus, RECEIVE_RELEASING);
 }
 
-/* Unless a staged load had begun, nothing was committed, and the old tables stay. */
+/* Nothing was committed, and the old tables stay. */
 static void fail(ConsensusWorker *consensus, const char *reason)
 {
 	SnapshotSide *side = side_of(SNAPSHOT_RECEIVING);
@@ -286,8 +277,8 @@ static void fail(ConsensusWorker *consensus, const char *reason)
 		note_failure(consensus, consensus->receiver->source, was_busy);
 	consensus->receiver->replace |= own_fault;
 	consensus->n_failed_snapshots += !was_busy;
-	consensus->receiver->pause_ms = Min(Max(2 * consensus->receiver->pause_ms, SNAPSHOT_RETRY_MS),
-										consensus->receiver->is_staging ? STAGED_RETRY_MAX_MS : RETRY_MAX_MS);
+	consensus->receiver->pause_ms =
+		Min(Max(2 * consensus->receiver->pause_ms, SNAPSHOT_RETRY_MS), RETRY_MAX_MS);
 	consensus->receiver->retry_ms = consensus->now_ms + consensus->receiver->pause_ms;
 	release(consensus, false);
 }
@@ -330,7 +321,7 @@ static void consider(ConsensusWorker *consensus)
 {
 	bool asked = is_asked(consensus);
 
-	if ((!asked && consensus->status.behind == 0 && !state_awaits_recovered() && !primary_is_incomplete()) ||
+	if ((!asked && consensus->status.behind == 0 && !state_awaits_recovered()) ||
 		consensus->state.restoring != 0 || consensus->now_ms < consensus->receiver->retry_ms ||
 		pg_atomic_read_u32(&paxos_shared->backup.restore_pid) != 0)
 		return;
@@ -362,31 +353,6 @@ static bool is_held(void)
 	SnapshotShared *shared = shared_snapshot();
 
 	return pg_atomic_read_u32(&shared->held) == pg_atomic_read_u32(&shared->hold);
-}
-
-/*
- * M28: a node that has kept up may hold one of the majority of copies that an acknowledged write must have.  It only gives that up while
- * as many other voters, or all that there are, have theirs.
- */
-static bool may_discard(const ConsensusWorker *consensus)
-{
-	uint32 voters = 0;
-	uint32 others = 0;
-	uint32 copies = 0;
-
-	for (uint32 i = 0; i < consensus->status.n_peers; i++)
-	{
-		const struct paxos_peer_status *peer = &consensus->status.peers[i];
-		bool is_other = peer->node_id != (uint32) paxoskv_node_id;
-
-		if (consensus->config.members[i].learner)
-			continue;
-		voters++;
-		others += is_other;
-		copies += is_other && peer->answers && peer->applied != 0 &&
-				  peer->applied + 1 >= consensus->status.first_slot && !state_in_doubt(peer->node_id);
-	}
-	return consensus->status.behind != 0 || copies >= Min(voters / 2 + 1, others);
 }
 
 /* Now this node's table does not get newer by itself. */
@@ -470,19 +436,6 @@ static void succeed(ConsensusWorker *consensus)
 	release(consensus, true);
 }
 
-static void begin_stages(ConsensusWorker *consensus)
-{
-	SnapshotSide *side = side_of(SNAPSHOT_RECEIVING);
-	uint32 expected = STEP_COMMITTED;
-
-	consensus->receiver->is_staging = true;
-	pg_atomic_write_u32(&side->is_staging, 1);
-	release(consensus, false);
-	go_to(consensus, RECEIVE_LOADING);
-	(void) pg_atomic_compare_exchange_u32(&side->step, &expected, STEP_WORKING);
-	snapshot_wake_worker(side);
-}
-
 /* T5: the table is committed, durably. */
 static void finish_restore(ConsensusWorker *consensus)
 {
@@ -513,10 +466,7 @@ static void finish_restore(ConsensusWorker *consensus)
 		pg_atomic_write_u64(&paxos_shared->chosen_slot, restored->slot);
 	status_refresh(consensus, true);
 	state_forget_recount(consensus);
-	if (side_of(SNAPSHOT_RECEIVING)->is_staged)
-		begin_stages(consensus);
-	else
-		succeed(consensus);
+	succeed(consensus);
 }
 
 /* The worker has verified the table. */
@@ -598,7 +548,6 @@ static void watch_worker(ConsensusWorker *consensus)
 	bool stopped = snapshot_has_stopped(consensus->receiver->worker); /* before its last word is looked at */
 	SnapshotStep step = step_of(side);
 
-	pg_atomic_write_u32(&side->may_discard, may_discard(consensus));
 	if (snapshot_ring_room(&side->ring) >= SNAPSHOT_RING_BYTES / 2)
 		transport_stream_resume(consensus->transport, STREAM_DIALED);
 	if (step == STEP_COMMITTED)
@@ -606,18 +555,13 @@ static void watch_worker(ConsensusWorker *consensus)
 		go_to(consensus, RECEIVE_TRIMMING);
 		finish_restore(consensus);
 	}
-	else if (step == STEP_COMPLETED)
-		succeed(consensus);
-	else if (step == STEP_FAILED && consensus->receiver->step == RECEIVE_RESTORING && side->is_staged)
-		lost_worker(consensus); /* it may have been canceled just after its commit */
 	else if (step == STEP_FAILED)
 		fail(consensus, side->error);
 	else if (stopped)
 		lost_worker(consensus);
 	else if (consensus->receiver->step == RECEIVE_LOADING && step >= STEP_RECEIVED)
 	{
-		if (step == STEP_RECEIVED || !side->is_staged)
-			transport_stream_close(consensus->transport, STREAM_DIALED);
+		transport_stream_close(consensus->transport, STREAM_DIALED);
 		if (step == STEP_READY && is_being_cloned())
 			fail(consensus, being_cloned);
 		else if (step == STEP_READY)
@@ -715,7 +659,7 @@ uint64 receive_next_deadline(ConsensusWorker *consensus)
 {
 	if (consensus->receiver->step != RECEIVE_IDLE)
 		return consensus->now_ms + SNAPSHOT_POLL_MS;
-	if (consensus->status.behind != 0 || consensus->receiver->asked_ms != 0 || primary_is_incomplete())
+	if (consensus->status.behind != 0 || consensus->receiver->asked_ms != 0)
 		return Max(consensus->receiver->retry_ms, consensus->now_ms + SNAPSHOT_POLL_MS);
 	return UINT64_MAX;
 }

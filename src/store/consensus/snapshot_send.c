@@ -78,7 +78,7 @@ static void take_request(ConsensusWorker *consensus, const uint8 *bytes, uint32 
 	else if (pg_atomic_read_u32(&paxos_shared->state.diverged) != 0)
 		refuse_sending(consensus, "the sender has diverged from the cluster");
 	else if (!snapshot_database_is_ready() || pg_atomic_read_u32(&shared_snapshot()->hold) != 0 ||
-			 pg_atomic_read_u64(&paxos_shared->applied_slot) < slot || primary_is_incomplete())
+			 pg_atomic_read_u64(&paxos_shared->applied_slot) < slot)
 		refuse_sending(consensus, "the sender has not applied the requested slot");
 	else if (!snapshot_start_worker(consensus, SNAPSHOT_SENDING, &consensus->sender->worker))
 		refuse_sending(consensus, "all background workers are in use on the sender");

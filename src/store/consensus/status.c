@@ -91,7 +91,7 @@ static Admission compute_admission(ConsensusWorker *consensus, bool lost)
 	if (lost)
 		return ADMIT_NO_QUORUM;
 	/* U24: a standby has no apply worker to wait for. */
-	if (controller != NULL && RecoveryInProgress())
+	if (!state_machine->is_in_tables && RecoveryInProgress())
 		return consensus->status.behind != 0 ? ADMIT_APPLY_BEHIND : ADMIT;
 	if (database != DATABASE_READY)
 		return ADMIT_STARTING;
@@ -101,15 +101,6 @@ static Admission compute_admission(ConsensusWorker *consensus, bool lost)
 	if (is_apply_far_behind(consensus) || force_wants_jump(consensus))
 		return ADMIT_APPLY_BEHIND;
 	return ADMIT;
-}
-
-/* M28: a node with incomplete tables counts as having applied nothing, in its own eyes too. */
-static void read_core_status(ConsensusWorker *consensus)
-{
-	paxos_status(consensus->core, &consensus->status);
-	for (uint32 i = 0; primary_is_incomplete() && i < consensus->status.n_peers; i++)
-		if (consensus->status.peers[i].node_id == (uint32) paxoskv_node_id)
-			consensus->status.peers[i].applied = 0;
 }
 
 /* E1: answers count for an election timeout; near it every delay costs the leader its place. */
@@ -149,7 +140,7 @@ bool status_refresh(ConsensusWorker *consensus, bool now)
 	consensus->admission_checked_ms = consensus->now_ms;
 	if (consensus->core != NULL)
 	{
-		read_core_status(consensus);
+		paxos_status(consensus->core, &consensus->status);
 		warn_of_slow_rounds(consensus);
 		report_healed(consensus);
 	}
@@ -236,8 +227,7 @@ static void fill_peer(ConsensusWorker *consensus, MemberStatus *node, const stru
 static void fill_self(ConsensusWorker *consensus, MemberStatus *node)
 {
 	node->self = node->connected = node->applied_known = true;
-	node->applied_slot =
-		controller != NULL ? consensus->applied : pg_atomic_read_u64(&paxos_shared->applied_slot);
+	node->applied_slot = state_machine->position(consensus).applied;
 	node->end_slot = consensus->status.end;
 	node->bytes_behind = consensus->status.role == PAXOS_LEADER ? 0 : -1;
 	node->last_heard_at = GetCurrentTimestamp();

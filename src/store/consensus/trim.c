@@ -61,7 +61,7 @@ static bool is_held(ConsensusWorker *consensus)
 /* The table holds durably everything through this slot. */
 static uint64 durably_applied(ConsensusWorker *consensus)
 {
-	return Min(database_flushed_slot(consensus), Min(consensus->applied, consensus->chosen));
+	return Min(state_machine->position(consensus).flushed, Min(consensus->applied, consensus->chosen));
 }
 
 /* What nodes that are connected have applied, as far as their heartbeats told. */

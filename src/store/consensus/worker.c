@@ -44,7 +44,7 @@ static void attach(ConsensusWorker *consensus)
 	status_publish_starting(consensus);
 }
 
-static void reload_if_asked(ConsensusWorker *consensus)
+void consensus_reload_if_asked(ConsensusWorker *consensus)
 {
 	if (!worker_reload_settings())
 		return;
@@ -53,25 +53,6 @@ static void reload_if_asked(ConsensusWorker *consensus)
 }
 
 /* ---------------------------------------------------------------- start */
-
-/* The apply worker knows where the database stands; chosen begins there (A5). */
-static void wait_for_apply_report(ConsensusWorker *consensus)
-{
-	DatabaseState state;
-
-	for (;;)
-	{
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-		reload_if_asked(consensus);
-		LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-		state = paxos_shared->report.database;
-		LWLockRelease(paxos_shared->status_lock);
-		if (state != DATABASE_UNKNOWN)
-			return;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, -1, compat_wait_event("PaxoskvStart"));
-	}
-}
 
 static bool may_try_again(void)
 {
@@ -107,7 +88,7 @@ static ConsensusWorker *start(void)
 	worker_start(NULL);
 	restart_hide_paths();
 	/* In physical mode it also runs during recovery, when the catalogs may not be readable. */
-	if (controller == NULL)
+	if ((MyBgworkerEntry->bgw_flags & BGWORKER_BACKEND_DATABASE_CONNECTION) != 0)
 		BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	worker_is_idle();
 	consensus->admission = ADMIT_STARTING;
@@ -117,15 +98,7 @@ static ConsensusWorker *start(void)
 	attach(consensus);
 	requests_start(consensus);
 	stop_if_it_fails_again_and_again(consensus);
-	if (controller == NULL)
-	{
-		wait_for_apply_report(consensus);
-		database_check_version(consensus);
-	}
-	open_log(consensus);
-	snapshot_start(consensus);
-	if (controller != NULL)
-		control_start(consensus);
+	state_machine->start(consensus);
 	consensus->now_ms = clock_ms();
 	members_start(consensus);
 	restore_start(consensus);
@@ -148,13 +121,10 @@ static ConsensusWorker *start(void)
 static void take_inputs(ConsensusWorker *consensus)
 {
 	consensus->now_ms = clock_ms();
-	/* A lock may have kept apply from checking this before its first report. */
-	if (controller == NULL)
-		database_check_version(consensus);
 	jump_step(consensus);
 	if (consensus->core != NULL)
 	{
-		uint64 applied = database_applied_slot(consensus);
+		uint64 applied = state_machine->position(consensus).applied;
 
 		host_note_input(consensus, "tick");
 		paxos_tick(consensus->core, consensus->now_ms);
@@ -180,10 +150,7 @@ static void take_inputs(ConsensusWorker *consensus)
 	dismissal_step(consensus);
 	probe_step(consensus);
 	force_step(consensus);
-	if (controller != NULL)
-		control_step(consensus);
-	else
-		snapshot_step(consensus);
+	state_machine->step(consensus);
 	optional_workers_step(consensus);
 	pulses_step(consensus);
 	relay_watch_step(consensus);
@@ -196,8 +163,8 @@ static void take_inputs(ConsensusWorker *consensus)
 static void pump(ConsensusWorker *consensus)
 {
 	events_pump(consensus);
-	if (controller != NULL)
-		control_pump(consensus);
+	if (state_machine->pump != NULL)
+		state_machine->pump(consensus);
 	requests_advance(consensus);
 	host_pump_feed(consensus);
 	host_pump_messages(consensus);
@@ -268,8 +235,7 @@ static uint64 next_deadline(ConsensusWorker *consensus)
 	deadline = Min(deadline, state_next_deadline(consensus));
 	deadline = Min(deadline, trim_next_deadline(consensus));
 	deadline = Min(deadline, scrub_next_deadline(consensus));
-	deadline = Min(deadline,
-				   controller != NULL ? control_next_deadline(consensus) : snapshot_next_deadline(consensus));
+	deadline = Min(deadline, state_machine->next_deadline(consensus));
 	deadline = Min(deadline, optional_workers_next_deadline(consensus));
 	deadline = Min(deadline, pulses_next_deadline());
 	if (consensus->status_due && !consensus->refresh_skipped)
@@ -327,7 +293,7 @@ void paxoskv_consensus_main(Datum arg)
 	{
 		CHECK_FOR_INTERRUPTS();
 		handover_step(consensus);
-		reload_if_asked(consensus);
+		consensus_reload_if_asked(consensus);
 		take_inputs(consensus);
 		give_outputs(consensus);
 		MemoryContextReset(loop_context);

@@ -21,7 +21,6 @@
 #include "base/log_limit.h"
 #include "store/catalog/policy_rows.h"
 #include "store/client/command.h"
-#include "store/engine/engine.h"
 #include "store/features/features.h"
 #include "store/leases/commands.h"
 #include "store/leases/expiry.h"
@@ -491,9 +490,6 @@ static long take_turn(void *state, bool has_new_settings)
 	worker->turn_took_ms = clock_ms() - begun_ms;
 	/* On a node that is cut off, each of the two waits for an election timeout, and K8 has no room for both. */
 	end_cut_off(worker);
-	/* The engines share this process, so that they need no worker slot of their own. */
-	foreach_engine (engine, maintain)
-		engine->maintain(worker->leads);
 	vitals_measure();
 	pg_usleep(COLLECT_US);
 	wait_for_next(worker, &wait, begun_ms);

@@ -21,7 +21,6 @@
 #include "store/client/deferred_writes.h"
 #include "store/client/privileges.h"
 #include "store/client/relation_locks.h"
-#include "store/engine/applied_tables.h"
 #include "store/leases/lease.h"
 #include "store/leases/wait.h"
 #include "store/shared/clock.h"
@@ -83,14 +82,14 @@ static struct lease_terms terms_of(const Lock *lock, uint64 ttl_ms)
 	return terms;
 }
 
-/* Whether DDL or VACUUM FULL could make apply wait for this transaction. */
+/* Whether VACUUM FULL could make apply wait for this transaction. */
 static bool may_block_apply(void)
 {
 	Oid store = get_namespace_oid(PAXOSKV_SCHEMA, true);
 	ListCell *cell;
 
 	foreach (cell, locks_relations())
-		if (get_rel_namespace(lfirst_oid(cell)) == store || replicated_is_table(lfirst_oid(cell)))
+		if (get_rel_namespace(lfirst_oid(cell)) == store)
 			return true;
 	return false;
 }

@@ -8,12 +8,14 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "libs/command/members.h"
 #include "store/catalog/kv_lookup.h"
@@ -63,19 +65,29 @@ static bool has_replicated_schemas(void)
 	return has_row("replicated_objects", 0) || has_row("replay_queue", REPLAY_QUEUE_IS_LAST);
 }
 
-static bool has_term(void)
+bool engines_have_term(void)
 {
 	uint64 revision;
+	bool exists;
 
-	return OidIsValid(store_find_relation("replay_queue")) &&
-		   lookup_text(MEMBERS_PARTITION, TERM_KEY, &revision) != NULL;
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetLatestSnapshot());
+	exists = lookup_text(MEMBERS_PARTITION, TERM_KEY, &revision) != NULL;
+	PopActiveSnapshot();
+	return exists;
+}
+
+/* Only a running node of 0.7.0 would delete the key. */
+static bool is_leaving_primary_mode(void)
+{
+	return client_preloaded() && OidIsValid(store_find_relation("replay_queue")) && engines_have_term();
 }
 
 /* Physical mode ignores what primary mode has left.  The multi-writer tables matter there only until engines_forget(). */
 bool engines_are_in_use(void)
 {
 	return has_multi_writer_objects() ||
-		   (!paxoskv_physical && (has_replicated_schemas() || (client_preloaded() && has_term())));
+		   (!paxoskv_physical && (has_replicated_schemas() || is_leaving_primary_mode()));
 }
 
 pg_noreturn static void refuse(void)

@@ -25,6 +25,9 @@ extern void engines_refuse_if_in_use(void);
 /* Like that, but does not read the keys, and never fails in physical mode. */
 extern void engines_refuse_if_has_tables(void);
 
+/* Whether the key of primary mode's term exists.  That is part of what a command in an old log means. */
+extern bool engines_have_term(void);
+
 /* Called by hooks.c.  While an engine is in use, these refuse everything but a superuser's reads, which pg_dump needs. */
 extern void engines_check_plan(const PlannedStmt *plan);
 extern void engines_check_utility(const Node *command);

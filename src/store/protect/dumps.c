@@ -23,10 +23,10 @@
 #include "store/catalog/predefined_roles.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/privileges.h"
-#include "store/engine/applied_tables.h"
 #include "store/protect/protect.h"
 
 #define KEYS "kv"
+/* pg_dump copies this table until the extension is updated to 0.8.0. */
 #define DEFINITIONS "dumped_definitions"
 
 /* ---------------------------------------------------------------- pg_dump's statements */
@@ -107,10 +107,10 @@ static bool store_has_keys(void)
 }
 
 /* pg_dump shows this only with --verbose, but the server log has it too. */
-static void warn_of_omission(const char *what)
+static void warn_of_omission(void)
 {
 	ereport(WARNING,
-			(errcode(ERRCODE_WARNING), errmsg("the dump omits the %s of paxoskv", what),
+			(errcode(ERRCODE_WARNING), errmsg("the dump omits the keys of paxoskv"),
 			 errdetail("Role \"%s\" cannot read all of them.", GetUserNameFromId(GetUserId(), false)),
 			 errhint("To include them, run pg_dump as a superuser or as a member of pg_read_all_data.")));
 }
@@ -135,8 +135,8 @@ PlannedStmt *protect_omit_from_dump(PlannedStmt *statement, const char *text)
 		((LockStmt *) statement->utilityStmt)->relations = NIL;
 		return statement;
 	}
-	if (is_keys ? store_has_keys() : replicated_tables() != NIL)
-		warn_of_omission(is_keys ? "keys" : "multi-writer table definitions");
+	if (is_keys && store_has_keys())
+		warn_of_omission();
 	((CopyStmt *) statement->utilityStmt)->query =
 		linitial_node(RawStmt, raw_parser("SELECT WHERE false", RAW_PARSE_DEFAULT))->stmt;
 	return statement;

@@ -15,7 +15,6 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_namespace.h"
 #include "catalog/pg_policy.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_rewrite.h"
@@ -30,10 +29,7 @@
 #include "store/catalog/store_tables.h"
 #include "store/catalog/system_catalogs.h"
 #include "store/client/client.h"
-#include "store/engine/applied_tables.h"
-#include "store/engine/engine.h"
 #include "store/protect/protect.h"
-#include "store/shared/workers.h"
 
 /* ---------------------------------------------------------------- what may be adjusted */
 
@@ -102,7 +98,6 @@ Waiver protect_begin_waiver(PlannedStmt *statement, bool is_top_level)
 	Waiver outer = waiver;
 
 	waiver.drop = protect_drops_extension(statement->utilityStmt);
-	waiver.rewrites = IsA(statement->utilityStmt, VacuumStmt) || IsA(statement->utilityStmt, ClusterStmt);
 	waiver.adjusting = adjusting_command(statement->utilityStmt);
 	waiver.in_block = waiver.adjusting != NULL && IsInTransactionBlock(is_top_level);
 	return outer;
@@ -201,8 +196,6 @@ static void check_inheritance(Oid child, void *argument)
 {
 	Oid parent = argument ? ((ObjectAccessPostAlter *) argument)->auxiliary_id : InvalidOid;
 
-	engines_check_use(child, USE_ATTACH, NULL);
-	engines_check_use(parent, USE_ATTACH, NULL);
 	if (protect_is_protected(child))
 		protect_refuse_definition(child);
 	if (protect_is_protected(parent))
@@ -219,7 +212,6 @@ static void check_owned(ObjectAccessType access, Oid catalog, Oid object)
 		if (owning_columns[i].catalog != catalog)
 			continue;
 		relation = owning_relation(&owning_columns[i], object);
-		engines_check_use(relation, USE_ATTACH, NULL);
 		if (protect_is_protected(relation) && access == OAT_DROP)
 			protect_refuse_drop(relation);
 		if (protect_is_protected(relation))
@@ -260,21 +252,6 @@ static void check_function_name(Oid function)
 	table_close(catalog, AccessShareLock);
 }
 
-/* A worker must not drop a column of this node's own table by CASCADE. */
-static void check_own_column(Oid table, int column)
-{
-	const ObjectAddress address = {.classId = RelationRelationId, .objectId = table, .objectSubId = column};
-
-	if (worker_kind != WORKER_OTHER && get_rel_namespace(table) != replicated_schema() &&
-		!engines_own_relation(table) && get_rel_persistence(table) != RELPERSISTENCE_TEMP)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
-			 errmsg("cannot drop %s along with a replicated object", getObjectDescription(&address, false)),
-			 errdetail("It depends on a replicated object, and its values exist only on this node."),
-			 errhint("Change the column's type, or drop the column.")));
-}
-
 void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
 	if (access == OAT_DROP && waiver.drop && catalog == RelationRelationId && client_in_store_database() &&
@@ -283,12 +260,6 @@ void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, 
 	/* ALTER TABLE, which could drop a part of one, is refused before it runs. */
 	if (access == OAT_DROP && (waiver.drop || !client_in_store_database()))
 		return;
-	if (access == OAT_DROP && catalog == RelationRelationId && column != 0)
-		check_own_column(object, column);
-	if (!is_internal(access, argument) && !waiver.rewrites &&
-		!(catalog == NamespaceRelationId &&
-		  waiver.adjusting != NULL)) /* REASSIGN OWNED: rights are each node's own */
-		engines_check_object(catalog, object);
 	if (catalog == ProcedureRelationId && access != OAT_DROP && !superuser())
 		check_function_name(object);
 	if (catalog == InheritsRelationId)

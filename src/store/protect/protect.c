@@ -23,8 +23,6 @@
 #include "store/catalog/system_catalogs.h"
 #include "store/client/client.h"
 #include "store/client/request.h"
-#include "store/engine/applied_tables.h"
-#include "store/engine/engine.h"
 #include "store/protect/protect.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
@@ -214,23 +212,21 @@ void protect_check_read(Oid relation)
 {
 	if (!OidIsValid(relation))
 		return;
-	if (is_being_restored() && (relation == store_find_relation("kv") || replicated_is_table(relation) ||
-								engines_own_relation(relation)))
+	if (is_being_restored() && relation == store_find_relation("kv"))
 		request_check_not_restoring();
-	if (is_closed_by_removal() && (relation == store_find_relation("kv") || replicated_is_table(relation)))
+	if (is_closed_by_removal() && relation == store_find_relation("kv"))
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("cannot read table \"%s\" on a node that was removed from the cluster",
 							   get_rel_name(relation)),
 						errhint("Connect to another node, or set paxoskv.read_consistency to \"local\" to "
 								"read stale data.")));
-	engines_check_use(relation, USE_READ, NULL);
 }
 
 void protect_check_reads(const PlannedStmt *plan)
 {
 	ListCell *cell;
 
-	if (is_being_restored() || is_closed_by_removal() || IsolationIsSerializable())
+	if (is_being_restored() || is_closed_by_removal())
 		foreach (cell, plan->rtable)
 			protect_check_read(lfirst_node(RangeTblEntry, cell)->relid);
 }
@@ -246,8 +242,6 @@ void protect_check_plan(const PlannedStmt *plan)
 
 		if (protect_keeps_state(relation))
 			protect_refuse_rows(relation);
-		if (!am_state_writer())
-			engines_check_use(relation, USE_WRITE, NULL);
 	}
 	foreach (cell, plan->rowMarks)
 	{
@@ -256,9 +250,5 @@ void protect_check_plan(const PlannedStmt *plan)
 
 		if (RowMarkRequiresRowShareLock(mark->markType) && protect_keeps_state(relation))
 			protect_refuse_row_locks(relation);
-		/* Foreign keys ask for the weakest one, which hinders nobody but who deletes the row. */
-		if (RowMarkRequiresRowShareLock(mark->markType) && !am_state_writer())
-			engines_check_use(relation, mark->markType == ROW_MARK_KEYSHARE ? USE_WRITE : USE_LOCK_ROWS,
-							  NULL);
 	}
 }

@@ -45,12 +45,9 @@ extern bool protect_store_has_state(void);
 /* The protected tables of this database, as a list of OIDs. */
 extern List *protect_tables(void);
 
-/* Refuses a plan that writes or locks rows of a protected table, and lets the engines check its other tables. */
+/* Refuses a plan that writes or locks rows of a protected table. */
 extern void protect_check_plan(const PlannedStmt *plan);
-/*
- * Refuses to read the replicated state while this node's tables may hold part of a restore (Z3) or after its removal, and lets the
- * engines check the read.
- */
+/* Refuses to read the keys while this node may hold part of a restore (Z3), or after its removal. */
 extern void protect_check_reads(const PlannedStmt *plan);
 extern void protect_check_read(Oid relation);
 
@@ -81,7 +78,6 @@ extern bool protect_drops_extension(const Node *command);
 typedef struct Waiver
 {
 	bool drop;             /* DROP EXTENSION of a server that is no member */
-	bool rewrites;         /* VACUUM FULL and CLUSTER make types, not for the server's own ends as they say */
 	const char *adjusting; /* the command's name; NULL: it may not */
 	bool in_block;
 } Waiver;

@@ -20,7 +20,6 @@
 #include "pg_compat.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
-#include "store/engine/applied_tables.h"
 #include "store/protect/protect.h"
 
 ReplicationChange protect_replication_change(const PlannedStmt *statement)
@@ -55,7 +54,7 @@ static void check_subscriptions(void)
 	Relation subscribed = table_open(SubscriptionRelRelationId, AccessShareLock);
 	ListCell *cell;
 
-	foreach (cell, list_concat(protect_tables(), replicated_tables()))
+	foreach (cell, protect_tables())
 	{
 		ScanKeyData key;
 		SysScanDesc scan;

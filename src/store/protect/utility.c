@@ -24,8 +24,6 @@
 #include "store/catalog/store_tables.h"
 #include "store/catalog/system_catalogs.h"
 #include "store/client/client.h"
-#include "store/engine/applied_tables.h"
-#include "store/engine/engine.h"
 #include "store/protect/protect.h"
 #include "store/shared/settings.h"
 
@@ -186,8 +184,7 @@ static void refuse_extension_change(const char *what, const char *name)
 }
 
 /*
- * A superuser's tool calls our functions by their qualified names, so a new schema of that name would get its calls.  Replay must accept
- * what an older primary has accepted.
+ * A superuser's tool calls our functions by their qualified names, so a new schema of that name would get its calls.
  */
 static void check_function_schema(const char *name)
 {
@@ -228,7 +225,6 @@ static void check_truncate(const TruncateStmt *truncate)
 
 		if (protect_keeps_state(relation))
 			protect_refuse_rows(relation);
-		engines_check_use(relation, USE_TRUNCATE, "TRUNCATE");
 	}
 }
 
@@ -255,7 +251,6 @@ static void check_copy(const CopyStmt *copy)
 	if (superuser() && protect_keeps_state(RangeVarGetRelid(copy->relation, NoLock, true)))
 		wait_for_start();
 	relation = RangeVarGetRelid(copy->relation, RowExclusiveLock, true);
-	engines_check_use(relation, USE_WRITE, NULL);
 	if (!protect_keeps_state(relation) ||
 		(superuser() && !is_member() && !protect_store_has_state() && begin_load()))
 		return;
@@ -315,7 +310,6 @@ static void check_lock_of(Oid relation, LockWalk *walk)
 	check_stack_depth();
 	if (protect_keeps_state(relation))
 		protect_refuse_table_lock(relation, lock_command(walk->mode));
-	engines_check_use(relation, USE_LOCK_TABLE, lock_command(walk->mode));
 	if (get_rel_relkind(relation) != RELKIND_VIEW || list_member_oid(walk->views, relation))
 		return;
 	walk->views = lappend_oid(walk->views, relation);
@@ -342,12 +336,9 @@ static void check_lock(const LockStmt *lock)
 static void check_rewrite(const RangeVar *name, const char *command, bool is_top_level)
 {
 	Oid relation = relation_named(name);
-	bool is_replicated = OidIsValid(relation) && get_rel_namespace(relation) == replicated_schema();
 
-	if (!is_replicated && !protect_keeps_state(relation))
+	if (!protect_keeps_state(relation))
 		return;
-	if (is_replicated && IsInTransactionBlock(is_top_level))
-		engines_check_use(relation, USE_REWRITE_IN_BLOCK, command);
 	if (IsInTransactionBlock(is_top_level))
 		protect_refuse_table_lock(relation, command);
 	MyXactFlags |= XACT_FLAGS_NEEDIMMEDIATECOMMIT;
@@ -489,7 +480,6 @@ void protect_check_utility(PlannedStmt *statement, bool is_top_level)
 			break;
 		case T_RuleStmt:
 			check_definition_of(((RuleStmt *) command)->relation);
-			engines_check_object(RelationRelationId, relation_named(((RuleStmt *) command)->relation));
 			break;
 		case T_CreatePolicyStmt:
 			check_definition_of(((CreatePolicyStmt *) command)->table);
@@ -518,11 +508,6 @@ void protect_check_utility(PlannedStmt *statement, bool is_top_level)
  * queues behind a reader, apply queues behind the request, so any role could stop the node.  None of these commands is allowed on
  * our tables; the object access hook would refuse them, but only once they have the lock.
  */
-static void check_before_lock(const RangeVar *name)
-{
-	engines_check_use(relation_named(name), USE_ATTACH, NULL);
-	check_definition_of(name);
-}
 
 static void check_parents(const CreateStmt *create)
 {
@@ -533,11 +518,10 @@ static void check_parents(const CreateStmt *create)
 		Oid parent = relation_named(lfirst(cell));
 
 		/* The owner is told what PostgreSQL would say once it had the lock. */
-		if (create->partbound != NULL && (protect_is_protected(parent) || replicated_is_table(parent)) &&
-			compat_owns_relation(parent))
+		if (create->partbound != NULL && protect_is_protected(parent) && compat_owns_relation(parent))
 			ereport(ERROR, (errcode(ERRCODE_INVALID_OBJECT_DEFINITION),
 							errmsg("\"%s\" is not partitioned", get_rel_name(parent))));
-		check_before_lock(lfirst(cell));
+		check_definition_of(lfirst(cell));
 	}
 }
 
@@ -547,7 +531,7 @@ static void check_referenced(const List *constraints)
 
 	foreach (cell, constraints)
 		if (IsA(lfirst(cell), Constraint) && lfirst_node(Constraint, cell)->contype == CONSTR_FOREIGN)
-			check_before_lock(lfirst_node(Constraint, cell)->pktable);
+			check_definition_of(lfirst_node(Constraint, cell)->pktable);
 }
 
 /* The foreign keys of CREATE TABLE come here too, as an ALTER TABLE of their own. */
@@ -566,9 +550,9 @@ static void check_alter_operands(const AlterTableStmt *alter)
 		else if (IsA(operand, ColumnDef))
 			check_referenced(((ColumnDef *) operand)->constraints);
 		else if (IsA(operand, PartitionCmd))
-			check_before_lock(((PartitionCmd *) operand)->name);
+			check_definition_of(((PartitionCmd *) operand)->name);
 		else if (IsA(operand, RangeVar)) /* INHERIT */
-			check_before_lock((RangeVar *) operand);
+			check_definition_of((RangeVar *) operand);
 	}
 }
 
@@ -579,10 +563,6 @@ void protect_check_local_utility(const PlannedStmt *statement)
 	switch (nodeTag(command))
 	{
 		case T_AlterTableStmt:
-			/* The object access hook does not hear of all that ALTER TABLE does. */
-			if (!protect_only_adjusts((const AlterTableStmt *) command))
-				engines_check_use(relation_named(((const AlterTableStmt *) command)->relation), USE_ATTACH,
-								  NULL);
 			check_alter_operands((const AlterTableStmt *) command);
 			break;
 		case T_CreateStmt:
@@ -590,10 +570,10 @@ void protect_check_local_utility(const PlannedStmt *statement)
 			check_parents((const CreateStmt *) command);
 			break;
 		case T_CreateTrigStmt:
-			check_before_lock(((const CreateTrigStmt *) command)->relation);
+			check_definition_of(((const CreateTrigStmt *) command)->relation);
 			break;
 		case T_AlterObjectDependsStmt:
-			check_before_lock(((const AlterObjectDependsStmt *) command)->relation);
+			check_definition_of(((const AlterObjectDependsStmt *) command)->relation);
 			break;
 		default:
 			break;

@@ -90,7 +90,7 @@ static void check_operation_count(const char *shard, const Command *command, uin
 /* The other cause of a lost result, a restart of the apply worker, is worth another attempt. */
 static bool has_too_large_result(const ShardCall *call)
 {
-	return shard_result_is_lost(call) && call->detail != NULL && strstr(call->detail, "too large") != NULL;
+	return shard_result_is_lost(call) && call->is_result_too_large;
 }
 
 /* ---------------------------------------------------------------- preparing */

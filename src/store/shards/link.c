@@ -23,6 +23,7 @@
 #include "libs/transport/resolver.h"
 #include "store/catalog/caller.h"
 #include "store/client/command.h"
+#include "store/client/errors.h"
 #include "store/client/large_delete.h"
 #include "store/client/request.h"
 #include "store/client/watch_wait.h"
@@ -636,6 +637,16 @@ static bool is_trouble_of_node(int sqlstate)
 		   sqlstate == ERRCODE_READ_ONLY_SQL_TRANSACTION;
 }
 
+/* A shard of release 0.7.0 says so only in the DETAIL, a case that 0.9.0 can delete. */
+static bool reports_too_large_result(const ShardCall *call, const PGresult *result)
+{
+	const char *constraint = PQresultErrorField(result, PG_DIAG_CONSTRAINT_NAME);
+
+	if (constraint != NULL)
+		return strcmp(constraint, RESULT_SIZE_CONSTRAINT) == 0;
+	return call->detail != NULL && strstr(call->detail, "its results are too large to return") != NULL;
+}
+
 /* A pooler reports a server connection that it has lost in class 08. */
 static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 {
@@ -668,7 +679,7 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	{
 		call->sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 		call->message = "the server does not support shards";
-		call->detail = "Extension paxoskv is missing from its database, or is older than version 0.4.0.";
+		call->detail = "Extension paxoskv is missing from its database, or is too old.";
 		call->hint =
 			"Upgrade the server, and run CREATE EXTENSION paxoskv or ALTER EXTENSION paxoskv UPDATE there.";
 	}
@@ -678,7 +689,10 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 			"On the nodes of that shard, update extension paxoskv, and grant paxoskv_shard to the role in "
 			"paxoskv.shard_conninfo.";
 	if (call->sqlstate == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
+	{
+		call->is_result_too_large = reports_too_large_result(call, result);
 		return CALL_LOST;
+	}
 	return is_trouble_of_node(call->sqlstate) ? CALL_UNREACHED : CALL_REJECTED;
 }
 

@@ -95,7 +95,8 @@ typedef struct ShardCall
 	const char *message;
 	const char *detail;
 	const char *hint;
-	const char *refuser; /* the shard that has found the request ID expired, or NULL */
+	const char *refuser;      /* the shard that has found the request ID expired, or NULL */
+	bool is_result_too_large; /* meaningful if shard_result_is_lost() */
 	/* private */
 	struct Link *link;
 	int n_tried;

@@ -41,7 +41,6 @@ typedef struct OutcomeReply
 {
 	ClientOutcome outcome;
 	uint64 revision;
-	/* A node of 0.5.0 sends neither of these.  All that is known of its revision is that it is at least 1. */
 	uint64 unused_after;
 	uint64 applied_revision;
 } OutcomeReply;
@@ -53,14 +52,10 @@ static bool ask(ShardCall *call, TextArgument id, bool gives_up, OutcomeReply *r
 	shard_write_number(&call->arguments, gives_up);
 	if (!shard_try_call(call))
 		return false;
-	*reply = (OutcomeReply){.unused_after = PG_UINT64_MAX, .applied_revision = 1};
 	reply->outcome = (ClientOutcome) shard_read_small(&call->reply, CLIENT_UNKNOWN);
 	reply->revision = shard_read_number(&call->reply);
-	if (call->reply.rest.length > 0)
-	{
-		reply->unused_after = shard_read_number(&call->reply);
-		reply->applied_revision = shard_read_number(&call->reply);
-	}
+	reply->unused_after = shard_read_number(&call->reply);
+	reply->applied_revision = shard_read_number(&call->reply);
 	shard_check_message(&call->reply);
 	return true;
 }

@@ -302,15 +302,14 @@ void shard_learn_command(const char *shard, struct shard_reader *reply, const st
 /* ---------------------------------------------------------------- what is not possible */
 
 /*
- * Whether the operation concerns this cluster in particular: its tables, its prepared transactions, or its members.  So does a change
+ * Whether the operation concerns this cluster in particular: its prepared transactions or its members.  So does a change
  * of a lease that a node has put together before it knew that it is not in the first shard.
  */
 static bool is_tied_to_cluster(const ShardState *state, const struct operation *operation)
 {
 	if (is_leases_partition(operation->partition, operation->partition_length))
 		return !shard_is_first(state) && !operation_only_reads(operation);
-	return (operation_is_of_tables(operation) && !operation_type(operation)->answers) ||
-		   is_members_partition(operation->partition, operation->partition_length) ||
+	return is_members_partition(operation->partition, operation->partition_length) ||
 		   is_commits_partition(operation->partition, operation->partition_length);
 }
 

@@ -75,9 +75,4 @@ static inline void backup_board_init(BackupBoard *board)
 	pg_atomic_init_u32(&board->apply_waits_for, 0);
 }
 
-static inline bool backup_board_is_restorer(BackupBoard *board)
-{
-	return pg_atomic_read_u32(&board->restore_pid) == (uint32) MyProcPid;
-}
-
 #endif /* PAXOSKV_SHARED_BACKUP_BOARD_H */

@@ -15,7 +15,7 @@
 
 static bool is_listed(const char *name)
 {
-	return strstr(paxoskv_suspend_at, name) != NULL || strstr(paxoskv_shard_suspend_at, name) != NULL;
+	return strstr(paxoskv_suspend_at, name) != NULL;
 }
 
 void injection_wait(const char *name)

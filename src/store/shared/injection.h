@@ -14,7 +14,7 @@ extern void injection_wait(const char *name);
  */
 static inline void injection_point(const char *name)
 {
-	if (unlikely(paxoskv_suspend_at[0] != '\0' || paxoskv_shard_suspend_at[0] != '\0'))
+	if (unlikely(paxoskv_suspend_at[0] != '\0'))
 		injection_wait(name);
 }
 

@@ -27,10 +27,7 @@ typedef enum CallKind
 	CALL_CONDITIONAL, /* of one key: insert, update, compare and set */
 	CALL_BATCH,
 	CALL_TRANSACTION,
-	CALL_ROWS,       /* of replicated tables */
-	CALL_DEFINITION, /* likewise: what they are like */
-	CALL_COMMIT,     /* of a transaction in primary mode, or of one part of a large one */
-	CALL_MEMBERS,    /* a change of the cluster's nodes, and what is declared of them */
+	CALL_MEMBERS, /* a change of the cluster's nodes, and what is declared of them */
 	CALL_GIVE_UP,
 	CALL_READ_LINEARIZABLE,
 	CALL_READ_LEASE, /* linearizable, and served under the node's read lease */

@@ -14,13 +14,6 @@
 #include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
 
-enum
-{
-	COPY_UNKNOWN,
-	COPY_COMPLETE,
-	COPY_INCOMPLETE
-};
-
 PrimaryBoard *primary_board = NULL;
 
 Size primary_board_size(void)
@@ -34,11 +27,9 @@ static void initialize_backend(PrimaryBackend *backend)
 	pg_atomic_init_u32(&backend->is_writing, 0);
 	pg_atomic_init_u32(&backend->relay_node, 0);
 	pg_atomic_init_u32(&backend->routed_pid, 0);
-	pg_atomic_init_u64(&backend->early_transaction, 0);
 	pg_atomic_init_u32(&backend->phase, SESSION_FIXED);
 	pg_atomic_init_u32(&backend->pin, PIN_NONE);
 	pg_atomic_init_u32(&backend->follows_term, 0);
-	pg_atomic_init_u32(&backend->must_prepare, 0);
 	pg_atomic_init_u32(&backend->is_awaited, 0);
 	for (int i = 0; i < TOLD_PIDS; i++)
 		pg_atomic_init_u32(&backend->told_pids[i], 0);
@@ -51,28 +42,16 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	memset(board, 0, primary_board_size());
 	board->lock = lock;
 	pg_atomic_init_u64(&board->term, 0);
-	pg_atomic_init_u32(&board->is_loaded, 0);
-	pg_atomic_init_u32(&board->is_claiming, 0);
 	pg_atomic_init_u64(&board->claimed_term, 0);
 	pg_atomic_init_u64(&board->active_term, 0);
 	pg_atomic_init_u64(&board->promoted_ms, 0);
-	pg_atomic_init_u64(&board->xid_floor, 0);
 	pg_atomic_init_u64(&board->listing_term, 0);
 	pg_atomic_init_u64(&board->valid_until_ms, 0);
 	pg_atomic_init_u32(&board->is_draining, 0);
-	pg_atomic_init_u32(&board->is_wanted, 0);
 	pg_atomic_init_u32(&board->is_retiring, 0);
 	pg_atomic_init_u64(&board->tickets, 0);
-	pg_atomic_init_u64(&board->early_slot, 0);
-	pg_atomic_init_u32(&board->early_vetoes, 0);
-	pg_atomic_init_u32(&board->replay_is_stuck, 0);
-	pg_atomic_init_u32(&board->copy_state, COPY_UNKNOWN);
-	pg_atomic_init_u32(&board->lacks_successor, 0);
-	pg_atomic_init_u64(&board->expired_renewal, 0);
 	pg_atomic_init_u64(&board->primary_seen_ms, 0);
-	pg_atomic_init_u32(&board->wants_probe, 0);
-	for (int i = 0; i < WORKER_IDS; i++)
-		pg_atomic_init_u32(&board->workers[i], (uint32) NO_PROC);
+	pg_atomic_init_u32(&board->steward_procno, (uint32) NO_PROC);
 	dlist_init(&board->writers);
 	ConditionVariableInit(&board->changed_cv);
 	for (int i = 0; i < MaxBackends; i++)
@@ -83,7 +62,7 @@ void primary_board_attach(LWLock *lock)
 {
 	bool found;
 
-	primary_board = ShmemInitStruct("paxoskv primary mode", primary_board_size(), &found);
+	primary_board = ShmemInitStruct("paxoskv term", primary_board_size(), &found);
 	if (!found)
 		initialize(primary_board, lock);
 }
@@ -131,14 +110,42 @@ void primary_publish_view(const TermView *view)
 	primary_board->view = *view;
 	primary_board->view.last_primary_id = last_primary_id;
 	pg_atomic_write_u64(&primary_board->term, view->term);
-	pg_atomic_write_u32(&primary_board->is_loaded, 1);
 	LWLockRelease(primary_board->lock);
 	ConditionVariableBroadcast(&primary_board->changed_cv);
-	primary_wake(TERM_KEEPER);
+	primary_wake_steward();
 	if (!is_new_term)
 		return;
-	shmem_wake_consensus(); /* which starts the workers */
+	shmem_wake_consensus();
 	primary_wake_followers();
+}
+
+TermView primary_read_latest_view(void)
+{
+	TermView view;
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	view = primary_board->view;
+	view.term = primary_board->latest_term;
+	view.primary_id = primary_board->latest_primary_id;
+	LWLockRelease(primary_board->lock);
+	return view;
+}
+
+void primary_set_trouble(const char *sentence)
+{
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	strlcpy(primary_board->trouble, sentence, sizeof(primary_board->trouble));
+	LWLockRelease(primary_board->lock);
+}
+
+char *primary_read_trouble(void)
+{
+	char *sentence;
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	sentence = pstrdup(primary_board->trouble);
+	LWLockRelease(primary_board->lock);
+	return sentence;
 }
 
 /* If a process exits without resetting this, the next one in its place only gets spurious wakeups. */
@@ -226,30 +233,7 @@ void primary_end_term(void)
 		else if (pg_atomic_read_u32(&primary_board->backends[i].pid) == (uint32) pid)
 			(void) kill(pid, SIGTERM);
 	}
-	primary_wake(TERM_KEEPER);
-	primary_wake(REPLAY_WORKER);
-}
-
-/* Unlike its start time, this does not depend on a clock that can be set back. */
-static uint64 transaction_of(const volatile PGPROC *process)
-{
-	return (uint64) process->pid << 32 | compat_local_transaction_id(process);
-}
-
-void primary_note_promotion(void)
-{
-	pg_atomic_write_u64(&primary_board->promoted_ms, boot_clock_ms());
-	pg_memory_barrier();
-	for (int i = 0; i < MaxBackends; i++)
-		pg_atomic_write_u64(&primary_board->backends[i].early_transaction,
-							transaction_of(GetPGProcByNumber(i)));
-}
-
-bool primary_transaction_precedes_promotion(void)
-{
-	pg_read_barrier();
-	return pg_atomic_read_u64(&primary_leader_backend()->early_transaction) ==
-		   transaction_of(session_leader());
+	primary_wake_steward();
 }
 
 void primary_set_writing(bool is_writing)
@@ -274,61 +258,26 @@ bool primary_has_writers(void)
 	return has_writers;
 }
 
-bool primary_has_old_writers(void)
+/* ---------------------------------------------------------------- the steward */
+
+static void detach_steward(int code, Datum argument)
 {
-	return pg_atomic_read_u64(&primary_board->active_term) == 0 && primary_has_writers();
-}
-
-bool primary_replay_is_responsive(void)
-{
-	return primary_worker_is_running(REPLAY_WORKER) &&
-		   pg_atomic_read_u32(&primary_board->replay_is_stuck) == 0;
-}
-
-bool primary_is_incomplete(void)
-{
-	return pg_atomic_read_u32(&primary_board->copy_state) == COPY_INCOMPLETE;
-}
-
-void primary_set_incomplete(bool is_incomplete)
-{
-	(void) pg_atomic_exchange_u32(&primary_board->copy_state,
-								  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
-}
-
-bool primary_assume_copy_state(bool is_incomplete)
-{
-	uint32 expected = COPY_UNKNOWN;
-
-	return pg_atomic_compare_exchange_u32(&primary_board->copy_state, &expected,
-										  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
-}
-
-/* ---------------------------------------------------------------- workers */
-
-static void detach_worker(int code, Datum worker)
-{
-	pg_atomic_write_u32(&primary_board->workers[DatumGetInt32(worker)], (uint32) NO_PROC);
+	pg_atomic_write_u32(&primary_board->steward_procno, (uint32) NO_PROC);
 	shmem_wake_consensus();
 }
 
-bool primary_worker_attach(WorkerId worker)
+void primary_attach_steward(void)
 {
-	uint32 nobody = (uint32) NO_PROC;
-
-	if (!pg_atomic_compare_exchange_u32(&primary_board->workers[worker], &nobody,
-										(uint32) compat_my_procno()))
-		return false;
-	before_shmem_exit(detach_worker, Int32GetDatum(worker));
-	return true;
+	pg_atomic_write_u32(&primary_board->steward_procno, (uint32) compat_my_procno());
+	before_shmem_exit(detach_steward, (Datum) 0);
 }
 
-bool primary_worker_is_running(WorkerId worker)
+bool primary_steward_is_running(void)
 {
-	return (int) pg_atomic_read_u32(&primary_board->workers[worker]) != NO_PROC;
+	return (int) pg_atomic_read_u32(&primary_board->steward_procno) != NO_PROC;
 }
 
-void primary_wake(WorkerId worker)
+void primary_wake_steward(void)
 {
-	shmem_wake_proc((int) pg_atomic_read_u32(&primary_board->workers[worker]));
+	shmem_wake_proc((int) pg_atomic_read_u32(&primary_board->steward_procno));
 }

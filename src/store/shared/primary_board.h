@@ -1,12 +1,10 @@
 /*
  * primary_board.h - the term in shared memory: who holds it, whether this node may write, and which sessions depend on it.
  *
- * This is in the store because its workers publish and extend the term.  The rules are in docs/internals/serving.md.
+ * Only physical mode has a term.  This is in the store because its workers and views read it.  The rules are in docs/internals/serving.md.
  *
- *	 the apply worker	 publishes the keys under "primary/" whenever a command changes them (apply/term.c)
- *	 the term keeper	 claims, renews and releases this node's term (frozen/keeper.c)
- *	 the consensus worker extends the lease by pulses (consensus/pulses.c)
- *	 the replay worker	 belongs to the engine.  It catches up, and then activates a term that the keeper has claimed
+ *	 the steward		 claims, activates, renews and releases this node's term, and publishes the view
+ *	 the consensus worker publishes the latest term, and extends the lease by pulses (consensus/pulses.c)
  *	 backends			 register while they write, so that the end of a term can wait for them
  */
 #ifndef PAXOSKV_SHARED_PRIMARY_BOARD_H
@@ -15,7 +13,6 @@
 #include "postgres.h"
 
 #include "lib/ilist.h"
-#include "nodes/pg_list.h"
 #include "port/atomics.h"
 #include "storage/condition_variable.h"
 #include "storage/lwlock.h"
@@ -24,55 +21,16 @@
 #include "libs/command/conversation.h"
 #include "libs/command/term_lease.h"
 #include "paxos/paxos.h"
-#include "store/shared/workers.h"
 
-/*
- * The keys of primary mode, in MEMBERS_PARTITION.
- *
- *	 term		"<node ID>", or "0 <preferred successor>" if vacant.  Its revision is the term.
- *	 alive		the primary's timeout in milliseconds, then the number of its sessions of relayed roles, if any, and
- *				TERM_STARTING until it serves.  Each new revision renews its term.
- *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
- *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds",
- *				and "failing" while replay retries after any error, or else "working".
- *	 report/<ID> the node's replay lag and fitness (frozen/term/report.h).
- *	 relay/<ID>	the nodes to which that one could not relay a session (likewise).
- *	 mark		"<ticket> <number>": a relayed session is about to have an effect that has no ticket (M42).
- *	 adopted	empty.  Written when a schema is adopted whose rows are not in the log, so an archive needs a new base backup.
- *	 xids		a 64-bit transaction ID above all that the primaries' transactions can have stored (M49).
- */
-#define PRIMARY_KEY_PREFIX "primary/"
-#define PRIMARY_KEY_TERM "primary/term"
-#define PRIMARY_KEY_ALIVE "primary/alive"
-#define PRIMARY_KEY_SUCCESSOR "primary/successor"
-#define TRANSFER_WITHDRAWN "0" /* that key's value until the primary confirms a withdrawal (M37) */
-#define PRIMARY_KEY_NODE "primary/node/"
-#define PRIMARY_KEY_REPORT "primary/report/"
-#define PRIMARY_KEY_RELAY "primary/relay/"
-#define PRIMARY_KEY_MARK "primary/mark"
-#define PRIMARY_KEY_ADOPTED "primary/adopted"
-#define PRIMARY_KEY_XIDS "primary/xids"
-/* Written by each node whose stopped replay a snapshot has repaired (Z5). */
-#define PRIMARY_KEY_HEALED "primary/healed"
-
-/* Ends the value of PRIMARY_KEY_ALIVE until the primary serves. */
-#define TERM_STARTING " starting"
-
-/* The keys as this node has applied them. */
+/* The term that this node has joined. */
 typedef struct TermView
 {
-	uint64 term;            /* 0: primary mode is not in use, or the tables have not been read yet */
+	uint64 term;            /* 0 outside physical mode, and 1 until this node has joined one */
 	uint32 primary_id;      /* 0: the term is vacant */
-	uint32 successor;       /* the node that is asked to take over, or 0 */
-	uint64 request;         /* revision of this term's transfer request or unconfirmed withdrawal, or 0 */
-	uint64 alive;           /* revision of the last renewal */
-	uint64 xid_ceiling;     /* the value of PRIMARY_KEY_XIDS, or 0 */
+	uint64 alive;           /* slot of the last renewal */
 	uint32 timeout_ms;      /* the primary's paxoskv.primary_timeout */
-	uint32 n_sessions;      /* how many sessions would follow the term to its next holder */
 	uint32 last_primary_id; /* primary_id, or in a vacant term the last one that this server has seen */
-	bool is_starting;       /* the primary has claimed the term, but does not serve yet */
 	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
-	char successor_address[PAXOS_ADDRESS_MAX + 1];
 } TermView;
 
 /* What a transfer and the end of the term mean for a session (M40). */
@@ -92,13 +50,11 @@ typedef enum DrainPhase
 	DRAIN_WRITERS   /* no transaction may */
 } DrainPhase;
 
-/* What apply has seen of the backend to which a process relays (M41).  Protected by the mutex. */
+/* What replay has seen of the backend to which a process relays (M41).  Protected by the mutex. */
 typedef struct TicketBox
 {
 	slock_t mutex;
-	uint64 term;
 	uint64 ticket;
-	uint64 slot;       /* of the last commit that was counted */
 	TransactionId xid; /* U22: if valid, the last commit counts only if this transaction has committed */
 	struct ticket_record record;
 } TicketBox;
@@ -110,16 +66,14 @@ typedef struct TicketBox
 /* One for each PGPROC, written by its process unless noted. */
 typedef struct PrimaryBackend
 {
-	pg_atomic_uint32 pid;        /* nonzero if the session must end with the term (M3) */
-	pg_atomic_uint32 is_writing; /* its transaction may hold rows or locks of replicated tables */
-	pg_atomic_uint32 relay_node; /* the node that relays its session, or 0; also reset by relay_watch.c */
-	pg_atomic_uint64 early_transaction; /* replay: see primary_note_promotion() */
-	pg_atomic_uint32 phase;             /* a SessionPhase */
-	pg_atomic_uint32 pin;               /* an enum session_pin */
-	pg_atomic_uint32 follows_term;      /* see primary_follow_term() */
-	pg_atomic_uint32 routed_pid;        /* see primary_note_routed_session() */
-	pg_atomic_uint32 must_prepare;      /* the keeper: it is this session's turn to log in at the successor */
-	pg_atomic_uint32 is_awaited; /* set by the keeper, and reset when the transaction has ended (M40) */
+	pg_atomic_uint32 pid;          /* nonzero if the session must end with the term (M3) */
+	pg_atomic_uint32 is_writing;   /* its transaction may have written, or locked rows */
+	pg_atomic_uint32 relay_node;   /* the node that relays its session, or 0; also reset by relay_watch.c */
+	pg_atomic_uint32 phase;        /* a SessionPhase */
+	pg_atomic_uint32 pin;          /* an enum session_pin */
+	pg_atomic_uint32 follows_term; /* see primary_follow_term() */
+	pg_atomic_uint32 routed_pid;   /* see primary_note_routed_session() */
+	pg_atomic_uint32 is_awaited;   /* set by the steward, and reset when the transaction has ended (M40) */
 	pg_atomic_uint32 told_pids[TOLD_PIDS]; /* see serving/session/process_ids.h; 0 if unused */
 	pg_atomic_uint64
 		namesake_left_ms;   /* any process: when a session with one of this one's IDs has last ended */
@@ -127,49 +81,35 @@ typedef struct PrimaryBackend
 	TicketBox tickets;
 } PrimaryBackend;
 
-/* M45: apply follows early commits after at most this long, unless somebody waits for it. */
-#define EARLY_COMMIT_GATHER_MS 50
-
 typedef struct PrimaryBoard
 {
-	/* Protects "view", "lease" and "writers". */
+	/* Protects the fields up to "term", and "lease" and "writers". */
 	LWLock *lock;
 	TermView view;
-	pg_atomic_uint64 term;      /* a copy of view.term, for reading without the lock */
-	pg_atomic_uint32 is_loaded; /* "view" has been read from the tables since the server started */
+	uint64 latest_term;       /* by the control state, even before this node has joined it */
+	uint32 latest_primary_id; /* 0 until that term is established */
+	char trouble[256];        /* why this node does not stream, as a sentence */
+	pg_atomic_uint64 term;    /* a copy of view.term, for reading without the lock */
 
-	/* The keeper is waiting for the outcome of its claim, which other nodes may already be reporting to clients. */
-	pg_atomic_uint32 is_claiming;
-	/* The term that this node's keeper has won, or 0.  Anybody may reset it, through primary_end_term(). */
+	/* The term that this node's steward has won, or 0.  Anybody may reset it, through primary_end_term(). */
 	pg_atomic_uint64 claimed_term;
 	/* The same, once replay has caught up and sessions may write. */
 	pg_atomic_uint64 active_term;
-	pg_atomic_uint64 promoted_ms; /* replay: when it last set that, by boot_clock_ms() */
-	pg_atomic_uint64 xid_floor;   /* replay: view.xid_ceiling at that time */
+	pg_atomic_uint64 promoted_ms; /* the steward: when it last set that, by boot_clock_ms() */
 	pg_atomic_uint64
 		listing_term; /* the last term in which a session of a relayed role has listed the processes */
 	pg_atomic_uint64 valid_until_ms; /* a copy of lease.until_ms, for reading without the lock */
 	struct term_lease lease;         /* by boot_clock_ms(); see primary_lock_lease() */
 	pg_atomic_uint32 is_draining;    /* a DrainPhase */
-	pg_atomic_uint32 is_wanted;      /* calls of paxos_replicate() that are waiting for the first term */
 	pg_atomic_uint32 is_retiring;    /* the steward: this former primary is about to restart (U14) */
 	pg_atomic_uint64 tickets;        /* how many have been issued */
 
-	pg_atomic_uint64
-		early_slot; /* the consensus worker: it has let no later slot commit ahead of apply (M45) */
-	pg_atomic_uint32 early_vetoes; /* senders of snapshots add one to suspend early commits */
-	pg_atomic_uint32 copy_state;   /* see primary_set_incomplete() */
+	pg_atomic_uint64 primary_seen_ms; /* the steward: when the term or its renewal last changed */
 
-	pg_atomic_uint32 replay_is_stuck; /* set by the keeper, and reset when replay can go on */
-	pg_atomic_uint32 lacks_successor; /* the keeper: this is the primary, and no other node could take over */
-	pg_atomic_uint64 expired_renewal; /* the keeper: view.alive if the primary has timed out, or else 0 */
-	pg_atomic_uint64 primary_seen_ms; /* the keeper: when the term or its renewal last changed */
-	pg_atomic_uint32 wants_probe;     /* set by a backend that could not relay, and reset by the keeper */
+	pg_atomic_uint32 steward_procno; /* NO_PROC while it is not running */
+	dlist_head writers;              /* so that commits and replay need not look at all backends */
 
-	pg_atomic_uint32 workers[WORKER_IDS]; /* PGPROC numbers of those that have attached, or NO_PROC */
-	dlist_head writers;                   /* so that commits and replay need not look at all backends */
-
-	/* Broadcast when the view, active_term, is_claiming, is_draining or the replayed slot changes. */
+	/* Broadcast when the view, active_term or is_draining changes. */
 	ConditionVariable changed_cv;
 	PrimaryBackend backends[FLEXIBLE_ARRAY_MEMBER];
 } PrimaryBoard;
@@ -186,6 +126,11 @@ extern PrimaryBackend *primary_leader_backend(void);
 
 extern TermView primary_read_view(void);
 extern void primary_publish_view(const TermView *view);
+/* Like primary_read_view(), but it has the latest term and its primary even before this node has joined that term. */
+extern TermView primary_read_latest_view(void);
+/* Why this node does not stream, or an empty string.  The result is palloc'd. */
+extern void primary_set_trouble(const char *sentence);
+extern char *primary_read_trouble(void);
 
 /*
  * A follower's latch is set when the term changes or becomes active here, and when a drain is given up.  A condition variable would not
@@ -197,7 +142,7 @@ extern void primary_wake_followers(void);
 extern void primary_note_routed_session(void);
 extern bool primary_is_routed_session(void);
 
-/* Gives exclusive access to the lease, which is ended first if its term has been.  Only the keeper begins one. */
+/* Gives exclusive access to the lease, which is ended first if its term has been.  Only the steward begins one. */
 extern struct term_lease *primary_lock_lease(void);
 extern void primary_unlock_lease(void);
 
@@ -209,29 +154,12 @@ extern void primary_end_term(void);
 extern SessionPhase primary_hold_session(PrimaryBackend *backend);
 /* Whether a transfer is waiting for this session to become idle. */
 extern bool primary_awaits_session(void);
-/* Marks the transactions that are open now, because their snapshots may precede the end of replay. */
-extern void primary_note_promotion(void);
-extern bool primary_transaction_precedes_promotion(void);
 /* Registers this backend's transaction as writing, or ends that.  It is a full memory barrier. */
 extern void primary_set_writing(bool is_writing);
 extern bool primary_has_writers(void);
-/* M3: whether replay has to wait for writers of a term that has ended. */
-extern bool primary_has_old_writers(void);
 
-/* M34: false if the replay worker is not running, or is still busy with whatever kept this node's last term from becoming active. */
-extern bool primary_replay_is_responsive(void);
-/*
- * M28: whether a snapshot is partly loaded, for processes without a transaction.  It is set under the replay lock.  Apply does not hold that, so
- * it only provides the first value after a server start.
- */
-extern bool primary_is_incomplete(void);
-extern void primary_set_incomplete(bool is_incomplete);
-/* Provides that first value.  Returns false if there already is one. */
-extern bool primary_assume_copy_state(bool is_incomplete);
-
-/* Registers the calling worker, or returns false if another process already has that role. */
-extern bool primary_worker_attach(WorkerId worker);
-extern bool primary_worker_is_running(WorkerId worker);
-extern void primary_wake(WorkerId worker);
+extern void primary_attach_steward(void);
+extern bool primary_steward_is_running(void);
+extern void primary_wake_steward(void);
 
 #endif /* PAXOSKV_SHARED_PRIMARY_BOARD_H */

@@ -54,8 +54,6 @@ int paxoskv_max_leases = 100000;
 int paxoskv_watch_buffer = 32 * 1024;
 int paxoskv_read_consistency = READ_LINEARIZABLE;
 int paxoskv_in_transaction = IN_TRANSACTION_ALLOW;
-bool paxoskv_replicate_definitions = false;
-int paxoskv_new_objects = NEW_OBJECTS_REPLICATED;
 char *paxoskv_transaction_id = "";
 bool paxoskv_relay = true;
 int paxoskv_standby_reads = STANDBY_READS_OFF;
@@ -66,9 +64,7 @@ char *paxoskv_relay_roles = "";
 char *paxoskv_sql_address = "";
 char *paxoskv_shard_conninfo = "";
 char *paxoskv_suspend_at = "";
-char *paxoskv_shard_suspend_at = "";
 int paxoskv_primary_timeout = 2000;
-int paxoskv_max_apply_delay = 30000;
 int paxoskv_max_replay_backlog = 10000;
 int paxoskv_clone_max_rate = 0;
 char *paxoskv_clone_stanza = "";
@@ -93,12 +89,6 @@ static const struct config_enum_entry read_consistency_options[] = {
 	{"linearizable", READ_LINEARIZABLE, false},
 	{"leader", READ_LEADER, false},
 	{"local", READ_LOCAL, false},
-	{NULL, 0, false},
-};
-
-static const struct config_enum_entry new_objects_options[] = {
-	{"replicated", NEW_OBJECTS_REPLICATED, false},
-	{"local", NEW_OBJECTS_LOCAL, false},
 	{NULL, 0, false},
 };
 
@@ -401,7 +391,7 @@ static bool check_relay_roles(char **value, void **extra, GucSource source)
 	return is_valid;
 }
 
-static void define_primary_mode_settings(void)
+static void define_physical_settings(void)
 {
 	define_bool(PGC_POSTMASTER, "paxoskv.physical", "Replicates the whole server through its WAL.",
 				&paxoskv_physical, false);
@@ -424,10 +414,6 @@ static void define_primary_mode_settings(void)
 	define_int("paxoskv.primary_timeout", "Sets the time after which a silent primary is replaced.",
 			   &paxoskv_primary_timeout, 2000, 250, 600000, PGC_SIGHUP, GUC_UNIT_MS);
 	define_int(
-		"paxoskv.max_apply_delay",
-		"Sets the maximum time that a query on a secondary may block replay; -1 allows waiting forever.",
-		&paxoskv_max_apply_delay, 30000, -1, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS);
-	define_int(
 		"paxoskv.max_replay_backlog",
 		"Sets the maximum time that a failover in physical mode may spend on replay; 0 turns the limit off.",
 		&paxoskv_max_replay_backlog, 10000, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS);
@@ -437,10 +423,6 @@ static void define_primary_mode_settings(void)
 	define_string_at(PGC_SIGHUP, "paxoskv.clone_stanza",
 					 "Sets the pgBackRest stanza that this node restores instead of copying the primary.",
 					 &paxoskv_clone_stanza, "", 0, NULL);
-	define_enum(PGC_SUSET, "paxoskv.new_objects",
-				"Sets whether new schemas, roles and extensions are replicated or local to this node.",
-				"This has no effect until a schema has been replicated with paxos_replicate().",
-				&paxoskv_new_objects, NEW_OBJECTS_REPLICATED, new_objects_options, NULL);
 	/* Each ID displaces an older one, and in physical mode a transaction needs no privilege to use one. */
 	define_string_at(paxoskv_physical ? PGC_SUSET : PGC_USERSET, "paxoskv.transaction_id",
 					 "Sets a request ID for the transaction's COMMIT, which paxos_outcome() can look up.",
@@ -490,7 +472,7 @@ void paxoskv_settings_define(void)
 	define_cluster_settings();
 	define_tls_settings();
 	define_size_and_time_settings();
-	define_primary_mode_settings();
+	define_physical_settings();
 	define_standby_settings();
 	define_enum(PGC_USERSET, "paxoskv.read_consistency", "Sets the default consistency level of reads.", NULL,
 				&paxoskv_read_consistency, READ_LINEARIZABLE, read_consistency_options, NULL);
@@ -499,9 +481,6 @@ void paxoskv_settings_define(void)
 				"With \"allow\", a write takes effect immediately, even if the transaction rolls back. With "
 				"\"error\", it is rejected. With \"join\", it takes effect at COMMIT or not at all.",
 				&paxoskv_in_transaction, IN_TRANSACTION_ALLOW, in_transaction_options, check_in_transaction);
-	define_bool(PGC_USERSET, "paxoskv.replicate_definitions",
-				"Replicates DDL in schema \"replicated\" to all nodes instead of rejecting it.",
-				&paxoskv_replicate_definitions, false);
 	define_rate("paxoskv.fail_rate",
 				"Sets the fraction of consensus requests that this node ignores, for testing.",
 				&paxoskv_fail_rate);
@@ -513,8 +492,6 @@ void paxoskv_settings_define(void)
 	define_string_at(PGC_SUSET, "paxoskv.suspend_at",
 					 "Lists the injection points at which processes wait, for testing.", &paxoskv_suspend_at,
 					 "", GUC_NOT_IN_SAMPLE, NULL);
-	define_string_at(PGC_SUSET, "paxoskv.shard_suspend_at", "Has the same effect as paxoskv.suspend_at.",
-					 &paxoskv_shard_suspend_at, "", GUC_NOT_IN_SAMPLE, NULL);
 	find_unknown_settings();
 	MarkGUCPrefixReserved("paxoskv");
 }

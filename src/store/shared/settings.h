@@ -26,12 +26,6 @@ typedef enum InTransaction
 	IN_TRANSACTION_JOIN
 } InTransaction;
 
-typedef enum NewObjects
-{
-	NEW_OBJECTS_REPLICATED,
-	NEW_OBJECTS_LOCAL
-} NewObjects;
-
 /* Fixed while the server runs. */
 extern bool paxoskv_physical;
 extern int paxoskv_node_id;
@@ -55,8 +49,6 @@ extern int paxoskv_watch_buffer; /* kB */
 extern int paxoskv_commit_timeout;   /* ms */
 extern int paxoskv_read_consistency; /* a ReadLevel */
 extern int paxoskv_in_transaction;   /* an InTransaction */
-extern bool paxoskv_replicate_definitions;
-extern int paxoskv_new_objects; /* a NewObjects */
 extern char *paxoskv_transaction_id;
 extern bool paxoskv_relay;
 /* Each level promises more than the one before. */
@@ -75,10 +67,8 @@ extern bool paxoskv_read_only;
 extern char *paxoskv_relay_roles;
 extern char *paxoskv_shard_conninfo;
 extern char *paxoskv_suspend_at;
-extern char *paxoskv_shard_suspend_at;
 extern char *paxoskv_sql_address;
 extern int paxoskv_primary_timeout; /* ms */
-extern int paxoskv_max_apply_delay; /* ms; -1: no limit */
 extern int paxoskv_max_replay_backlog;
 extern int paxoskv_clone_max_rate; /* kB per second; 0: no limit */
 extern char *paxoskv_clone_stanza;

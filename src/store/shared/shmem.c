@@ -174,7 +174,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->policy.history_bytes, 0);
 	pg_atomic_init_u64(&shared->policy.start_revision, 0);
 	pg_atomic_init_u64(&shared->policy.start_date, 0);
-	pg_atomic_init_u32(&shared->policy.cluster_version, VERSION_OLDEST);
+	pg_atomic_init_u32(&shared->policy.cluster_version, VERSION_INITIAL);
 	pg_atomic_init_u64(&shared->policy.unchanged_through, 0);
 	pg_atomic_init_u64(&shared->state.changes, 0);
 	vitals_board_init(&shared->state.vitals);
@@ -299,13 +299,11 @@ Request *shmem_request_allocate(uint32 length, Full *full)
 	request->slot = 0;
 	request->rows_removed = 0;
 	request->succeeded = false;
-	request->of_tables = false;
 	request->details_lost = false;
 	request->has_request_id = false;
 	request->may_be_void = false;
 	request->is_governed = false;
 	request->can_fail = false;
-	request->may_end_early = false;
 	request->details_length = 0;
 	request->details_segment = DSM_HANDLE_INVALID;
 	return request;

@@ -135,8 +135,6 @@ typedef struct Request
 	bool has_request_id;
 	bool can_fail;      /* one of its operations can make apply refuse the command */
 	bool is_governed;   /* the policy can make apply refuse the command (V6) */
-	bool may_end_early; /* its client needs the verdict, but not the effect in the tables (M45) */
-	bool of_tables;     /* a command on replicated tables, made under the newest definition */
 	uint32 length;      /* of the command; REQUEST_LOG: capacity of the buffer */
 	uint32 arena_page;  /* first page, if arena_pages > 0 */
 	uint32 arena_pages; /* 0: inline */

@@ -16,8 +16,6 @@ void snapshot_shmem_init(SnapshotShared *shared)
 		pg_atomic_init_u32(&side->procno, (uint32) NO_PROC);
 		pg_atomic_init_u32(&side->step, STEP_WORKING);
 		pg_atomic_init_u32(&side->phase, SNAPSHOT_NONE);
-		pg_atomic_init_u32(&side->is_staging, 0);
-		pg_atomic_init_u32(&side->may_discard, 0);
 		pg_atomic_init_u32(&side->pid, 0);
 		pg_atomic_init_u64(&side->slot, 0);
 		pg_atomic_init_u64(&side->rows_total, 0);

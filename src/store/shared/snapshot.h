@@ -45,10 +45,7 @@ typedef enum SnapshotPhase
 	SNAPSHOT_CONNECTING,
 	SNAPSHOT_STARTING,
 	SNAPSHOT_WAITING, /* for the apply worker to stand still */
-	SNAPSHOT_DROPPING,
-	SNAPSHOT_DEFINING,
 	SNAPSHOT_COPYING,
-	SNAPSHOT_INDEXING,
 	SNAPSHOT_LOCKING, /* the rows are in new files: waits for transactions that have read or locked the table */
 	SNAPSHOT_VERIFYING,
 	SNAPSHOT_COMMITTING,
@@ -62,8 +59,7 @@ typedef enum SnapshotStep
 	STEP_RECEIVED,  /* the loading worker: all bytes have come */
 	STEP_READY,     /* it could commit: "restored" says what */
 	STEP_GRANTED,   /* the consensus worker: the log says so durably, it may */
-	STEP_COMMITTED, /* for a staged load, the consensus worker then goes back to STEP_WORKING */
-	STEP_COMPLETED, /* the loading worker: the last stage is committed (M28) */
+	STEP_COMMITTED, /* the loading worker: it has */
 	STEP_SENT,      /* the sending worker: all bytes are in the ring */
 	STEP_FAILED     /* either: "error" says why */
 } SnapshotStep;
@@ -83,9 +79,6 @@ typedef struct SnapshotSide
 	/* that worker: a PGPROC's number, NO_PROC: there is none */
 	pg_atomic_uint32 procno;
 	pg_atomic_uint32 step; /* as above */
-	/* the consensus worker: the keys of a staged load are committed, so apply need not wait for the worker */
-	pg_atomic_uint32 is_staging;
-	pg_atomic_uint32 may_discard; /* the consensus worker, all the time; see CopyHost */
 
 	/* the consensus worker, before it starts the worker */
 	uint32 peer;
@@ -100,8 +93,7 @@ typedef struct SnapshotSide
 	struct paxos_restored restored;
 	struct paxos_config config; /* C8: as of that slot */
 	char error[SNAPSHOT_TEXT_MAX];
-	bool is_staged; /* receiving: the replicated schemas follow the commit */
-	bool unfit;     /* receiving: it failed because of what this node's tables are */
+	bool unfit; /* receiving: it failed because of what this node's tables are */
 
 	/* progress: who is named in each line, without lock, but for "started", which is written before the job */
 	TimestampTz started;          /* the consensus worker */

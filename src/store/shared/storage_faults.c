@@ -114,11 +114,6 @@ bool storage_demands_handover(void)
 									(unexamined_ms != 0 && clock_ms() > unexamined_ms + EXAMINATION_MAX_MS));
 }
 
-bool storage_is_suspect(void)
-{
-	return has_failed_within(SUSPECT_MS);
-}
-
 /* ---------------------------------------------------------------- errors */
 
 /*

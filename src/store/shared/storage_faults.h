@@ -39,8 +39,6 @@ extern bool storage_is_failing(void);
 extern bool storage_demands_handover(void);
 /* For the prober, after an attempt.  Returns whether a handover was waiting for that, and now depends on storage_note_failure(). */
 extern bool storage_end_examination(void);
-/* Whether it has failed lately, and nothing shows that it would work under the application's load. */
-extern bool storage_is_suspect(void);
 
 /* The latest error, for the prober. */
 typedef struct StorageLead

@@ -1,17 +1,33 @@
 /*
- * tickets.c - counts the commits and marks of the sessions that this node relays.
+ * tickets.c - logs the commits and marks of relayed sessions in the WAL, and counts those of the sessions that this node relays (U22).
  */
 #include "postgres.h"
 
 #include "access/transam.h"
+#include "access/xlog.h"
+#include "access/xloginsert.h"
+#include "catalog/pg_control.h"
 #include "miscadmin.h"
 
+#include "base/bytes.h"
 #include "pg_compat.h"
+#include "serving/term/term.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/tickets.h"
 
 #define TICKET_FLAG (UINT64CONST(1) << 63)
 #define NUMBER_BITS 45
+
+/*
+ * The data of an XLOG_NOOP record, which a server without the extension ignores: 'K', the kind, the ticket, and the low bits of a number.
+ * With its header, the record takes 40 bytes.
+ */
+#define TICKET_BYTES 14
+#define TICKET_MAGIC 'K'
+#define TICKET_COMMIT 'c' /* the session has made that many commits, if the record's transaction commits */
+#define TICKET_MARK 'm'
+
+/* ---------------------------------------------------------------- the primary */
 
 uint64 ticket_issue(uint32 relay_procno)
 {
@@ -21,14 +37,36 @@ uint64 ticket_issue(uint32 relay_procno)
 		   (number & ((UINT64CONST(1) << NUMBER_BITS) - 1));
 }
 
-void ticket_watch(uint64 term, uint64 ticket)
+/* A resource manager of our own would make the WAL unreadable for a server without the extension. */
+static XLogRecPtr log_ticket(uint64 ticket, char kind, uint64 number)
+{
+	uint8 data[TICKET_BYTES] = {TICKET_MAGIC, (uint8) kind};
+
+	put_u64(data + 2, ticket);
+	put_u32(data + 10, (uint32) number);
+	XLogBeginInsert();
+	XLogRegisterData((char *) data, sizeof(data));
+	return XLogInsert(RM_XLOG_ID, XLOG_NOOP);
+}
+
+void ticket_log_commit(uint64 ticket, uint64 commits)
+{
+	(void) log_ticket(ticket, TICKET_COMMIT, commits);
+}
+
+void ticket_log_mark(uint64 ticket, uint64 mark)
+{
+	term_await_quorum(log_ticket(ticket, TICKET_MARK, mark));
+}
+
+/* ---------------------------------------------------------------- the relay */
+
+void ticket_watch(uint64 ticket)
 {
 	TicketBox *box = &primary_own_backend()->tickets;
 
 	SpinLockAcquire(&box->mutex);
-	box->term = term;
 	box->ticket = ticket;
-	box->slot = 0;
 	box->xid = InvalidTransactionId;
 	box->record = (struct ticket_record){0};
 	SpinLockRelease(&box->mutex);
@@ -61,6 +99,8 @@ struct ticket_record ticket_read(void)
 	return record;
 }
 
+/* ---------------------------------------------------------------- replay */
+
 /* Returns NULL if no process of this node is watching the ticket. */
 static TicketBox *lock_box(uint64 ticket)
 {
@@ -77,21 +117,8 @@ static TicketBox *lock_box(uint64 ticket)
 	return NULL;
 }
 
-void ticket_note_commit(uint64 term, uint64 ticket, uint64 slot)
-{
-	TicketBox *box = lock_box(ticket);
-
-	if (box == NULL)
-		return;
-	if (term == box->term && slot > box->slot)
-	{
-		box->slot = slot;
-		box->record.commits++;
-	}
-	SpinLockRelease(&box->mutex);
-}
-
-void ticket_note_attempt(uint64 ticket, uint32 commits, TransactionId xid)
+/* "commits" has the low bits of the session's count, which includes that transaction if it commits. */
+static void note_attempt(uint64 ticket, uint32 commits, TransactionId xid)
 {
 	TicketBox *box = lock_box(ticket);
 
@@ -103,7 +130,7 @@ void ticket_note_attempt(uint64 ticket, uint32 commits, TransactionId xid)
 }
 
 /* An equal ticket of a later term can only make the relay more cautious. */
-void ticket_note_mark(uint64 ticket, uint64 mark)
+static void note_mark(uint64 ticket, uint64 mark)
 {
 	TicketBox *box = lock_box(ticket);
 
@@ -113,14 +140,15 @@ void ticket_note_mark(uint64 ticket, uint64 mark)
 	SpinLockRelease(&box->mutex);
 }
 
-void tickets_note_gap(void)
+void tickets_after_redo(XLogReaderState *record)
 {
-	for (int i = 0; i < MaxBackends; i++)
-	{
-		TicketBox *box = &primary_board->backends[i].tickets;
+	const uint8 *data = (const uint8 *) XLogRecGetData(record);
+	uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
 
-		SpinLockAcquire(&box->mutex);
-		box->record.has_gap = true;
-		SpinLockRelease(&box->mutex);
-	}
+	if (kind != XLOG_NOOP || XLogRecGetDataLen(record) != TICKET_BYTES || data[0] != TICKET_MAGIC)
+		return;
+	if (data[1] == TICKET_MARK)
+		note_mark(get_u64(data + 2), get_u32(data + 10));
+	else
+		note_attempt(get_u64(data + 2), get_u32(data + 10), XLogRecGetXid(record));
 }

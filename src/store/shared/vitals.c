@@ -136,25 +136,6 @@ static uint32 measure_connections(VitalsBoard *board)
 	return used >= limit ? VITAL_CONNECTIONS_FULL : used > limit * 9 / 10 ? VITAL_CONNECTIONS_LOW : 0;
 }
 
-SessionCounts server_count_sessions(void)
-{
-	SessionCounts counts = {0};
-
-	for (int i = 0; i < MaxBackends; i++)
-	{
-		const PGPROC *process = GetPGProcByNumber(i);
-		PrimaryBackend *backend = &primary_board->backends[i];
-
-		if (!is_in_use(process, &ProcGlobal->freeProcs))
-			continue;
-		if (pg_atomic_read_u32(&backend->routed_pid) != (uint32) process->pid)
-			counts.local++;
-		else if (pg_atomic_read_u32(&backend->pid) != 0)
-			counts.routed++;
-	}
-	return counts;
-}
-
 /* The order of the roles and their quoting do not matter. */
 static uint32 hash_relay_roles(void)
 {

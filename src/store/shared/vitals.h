@@ -32,10 +32,10 @@ typedef enum Vital
 	VITAL_CONNECTIONS_LOW = 1 << 14,
 	VITAL_CONNECTIONS_FULL = 1 << 15,
 	VITAL_READ_ONLY = 1 << 16,
-	VITAL_BUILDS_UNIQUE_INDEX = 1 << 17,
+	/* Release 0.7.0 uses bit 17. */
 	VITAL_STORAGE_FAILS = 1 << 18,
 	VITAL_SNAPSHOTS_FAIL = 1 << 19,
-	VITAL_TELLS_CONFIGURATION = 1 << 20, /* set by all versions after 0.5.0 */
+	VITAL_TELLS_CONFIGURATION = 1 << 20, /* always set, because release 0.7.0 looks for it */
 	/* These occur only in physical mode. */
 	VITAL_STREAMS = 1 << 21,    /* it receives and replays the WAL of the current term */
 	VITAL_CATCHES_UP = 1 << 22, /* but has not reached the primary since it began to */
@@ -96,14 +96,5 @@ extern uint64 vitals_ask(void);
 /* Whether a disk takes no new files, or has less free space than both "bytes" and its size divided by "divisor". */
 extern bool disk_has_less_than(const char *path, uint64 bytes, int divisor);
 extern bool server_is_stopping(void);
-
-/* M34: relays, and backends that await or have left a term, are in neither count.  A new primary reuses or frees their slots. */
-typedef struct SessionCounts
-{
-	uint32 local;  /* these stay on this node */
-	uint32 routed; /* these run here because this node is the primary, and would follow the term */
-} SessionCounts;
-
-extern SessionCounts server_count_sessions(void);
 
 #endif /* PAXOSKV_SHARED_VITALS_H */

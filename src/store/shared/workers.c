@@ -32,16 +32,34 @@ typedef enum WorkerLifetime
 {
 	FOR_ONE_JOB,  /* launched on demand, and ignores reloads of the configuration */
 	WHILE_IN_USE, /* launched by the consensus worker whenever its feature is in use */
-	IF_PHYSICAL,  /* like the next, but only in physical mode */
 	PERMANENT     /* registered at server start, so that parallel queries cannot take its slot */
 } WorkerLifetime;
+
+typedef enum WorkerMode
+{
+	BOTH_MODES,
+	KEYS_ONLY,
+	PHYSICAL_ONLY,
+	WORKER_MODES
+} WorkerMode;
+
+/* When it may start in physical mode. */
+typedef enum WorkerStart
+{
+	AFTER_RECOVERY,
+	DURING_RECOVERY, /* once the data is consistent */
+	BEFORE_RECOVERY  /* it then connects to no database */
+} WorkerStart;
 
 typedef struct WorkerType
 {
 	const char *name;     /* pg_stat_activity.backend_type */
 	const char *function; /* its entry point */
 	WorkerLifetime lifetime;
+	WorkerMode mode;
+	WorkerStart physical_start;
 	WorkerKind kind;
+	int extra_slots;           /* how many more than one may run at a time */
 	bool connects_itself;      /* it needs another database than the store's, or must also run without one */
 	bool notifies_launcher;    /* the launcher's latch is set when it starts and exits */
 	const char *wait_event;    /* between the turns of worker_loop() */
@@ -51,56 +69,45 @@ typedef struct WorkerType
 
 /* Monitoring queries count the names that end in "worker", so no name may change. */
 static const WorkerType worker_types[] = {
-	[CONSENSUS_WORKER] = {"paxoskv consensus worker", "paxoskv_consensus_main", PERMANENT,
-						  .connects_itself = true},
+	[CONSENSUS_WORKER] = {"paxoskv consensus worker", "paxoskv_consensus_main", PERMANENT, BOTH_MODES,
+						  BEFORE_RECOVERY, .connects_itself = true},
 	[APPLY_WORKER] = {"paxoskv apply worker", "paxoskv_apply_main", PERMANENT, .kind = WORKER_APPLY,
 					  .connects_itself = true},
 	[LEASE_KEEPER] = {"paxoskv lease keeper", "paxoskv_lease_main", PERMANENT, .wait_event = "PaxoskvLease",
 					  .election_timeouts = 1, .settings = {{"paxoskv.in_transaction", "allow"}}},
-	[TERM_KEEPER] = {"paxoskv term keeper", "paxoskv_term_keeper_main", WHILE_IN_USE,
-					 .wait_event = "PaxoskvPrimary",
-					 .settings = {{"lock_timeout", "50ms"}, {"paxoskv.new_objects", "local"}}},
-	[REPLAY_WORKER] = {"paxoskv replay worker", "paxoskv_replay_main", WHILE_IN_USE,
-					   .kind = WORKER_SCHEMA_REPLAY, .wait_event = "PaxoskvReplay",
-					   .settings = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}}},
-	[SHARD_WORKER] = {"paxoskv shard worker", "paxoskv_shard_main", WHILE_IN_USE,
+	[SHARD_WORKER] = {"paxoskv shard worker", "paxoskv_shard_main", WHILE_IN_USE, KEYS_ONLY,
 					  .wait_event = "PaxoskvShard", .election_timeouts = 5},
 	[RECOUNT_WORKER] = {"paxoskv recount worker", "paxoskv_recount_main", .lifetime = FOR_ONE_JOB},
-	[SETTLE_WORKER] = {"paxoskv settle worker", "paxoskv_settle_main", FOR_ONE_JOB,
+	[SETTLE_WORKER] = {"paxoskv settle worker", "paxoskv_settle_main", FOR_ONE_JOB, KEYS_ONLY,
 					   .wait_event = "PaxoskvSettle"},
-	[SNAPSHOT_SENDER] = {"paxoskv snapshot sender", "paxoskv_snapshot_send_main", FOR_ONE_JOB,
+	[SNAPSHOT_SENDER] = {"paxoskv snapshot sender", "paxoskv_snapshot_send_main", FOR_ONE_JOB, KEYS_ONLY,
 						 .notifies_launcher = true, .settings = {{"synchronous_commit", "local"}}},
-	[SNAPSHOT_RECEIVER] = {"paxoskv snapshot receiver", "paxoskv_snapshot_load_main", FOR_ONE_JOB,
+	[SNAPSHOT_RECEIVER] = {"paxoskv snapshot receiver", "paxoskv_snapshot_load_main", FOR_ONE_JOB, KEYS_ONLY,
 						   .kind = WORKER_SNAPSHOT_LOADER, .notifies_launcher = true,
 						   .settings = {{"synchronous_commit", "local"}, {"temp_file_limit", "-1"}}},
-	[BACKUP_WORKER] = {"paxoskv backup", "paxoskv_backup_main", FOR_ONE_JOB, .notifies_launcher = true,
+	[BACKUP_WORKER] = {"paxoskv backup", "paxoskv_backup_main", FOR_ONE_JOB, KEYS_ONLY,
+					   .extra_slots = BACKUPS_MAX - 1, .notifies_launcher = true,
 					   .settings = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}}},
-	[RESTORE_WORKER] = {"paxoskv restore", "paxoskv_restore_main", FOR_ONE_JOB, .notifies_launcher = true,
+	[RESTORE_WORKER] = {"paxoskv restore", "paxoskv_restore_main", FOR_ONE_JOB, KEYS_ONLY,
+						.notifies_launcher = true,
 						.settings = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}}},
-	[SCHEMA_CHECKER] = {"paxoskv schema checker", "paxoskv_checker_main", FOR_ONE_JOB,
-						.settings = {{"lock_timeout", "200ms"}, {"paxoskv.transaction_id", ""}}},
-	[INDEX_BUILDER] = {"paxoskv index builder", "paxoskv_index_builder_main", FOR_ONE_JOB,
-					   .kind = WORKER_SCHEMA_REPLAY,
-					   .settings = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}}},
-	[ANALYZER] = {"paxoskv analyzer", "paxoskv_analyzer_main", FOR_ONE_JOB, .kind = WORKER_SCHEMA_REPLAY,
-				  .settings = {{"synchronous_commit", "off"}}},
-	[RELAY_PROBER] = {"paxoskv relay prober", "paxoskv_prober_main", FOR_ONE_JOB, .election_timeouts = 5},
-	[STORAGE_PROBER] = {"paxoskv storage prober", "paxoskv_storage_prober_main", FOR_ONE_JOB,
-						.connects_itself = true, .wait_event = "PaxoskvStorage", .election_timeouts = 1},
+	[STORAGE_PROBER] = {"paxoskv storage prober", "paxoskv_storage_prober_main", FOR_ONE_JOB, BOTH_MODES,
+						DURING_RECOVERY, .connects_itself = true, .wait_event = "PaxoskvStorage",
+						.election_timeouts = 1},
 	[RANGE_DELETER] = {"paxoskv range deleter", "paxoskv_range_deleter_main", FOR_ONE_JOB,
 					   .kind = WORKER_RANGE_DELETER},
-	[STEWARD] = {"paxoskv steward", "paxoskv_steward_main", IF_PHYSICAL, .connects_itself = true,
-				 .wait_event = "PaxoskvPrimary"},
-	[WAL_KEEPER] = {"paxoskv WAL keeper", "paxoskv_wal_keeper_main", IF_PHYSICAL, .connects_itself = true,
-					.wait_event = "PaxoskvStorage"},
-	[ROLE_KEEPER] = {"paxoskv role keeper", "paxoskv_role_keeper_main", FOR_ONE_JOB, .connects_itself = true,
-					 .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
-	[LOGIN_PROBER] = {"paxoskv login prober", "paxoskv_login_prober_main", IF_PHYSICAL,
-					  .connects_itself = true, .wait_event = "PaxoskvRelay"},
-	[COPY_CHECKER] = {"paxoskv copy checker", "paxoskv_copy_checker_main", IF_PHYSICAL,
-					  .connects_itself = true, .wait_event = "PaxoskvStorage"},
-	[CONFIGURATION_WORKER] = {"paxoskv configurator", "paxoskv_configuration_main", FOR_ONE_JOB,
-							  .election_timeouts = 5},
+	[STEWARD] = {"paxoskv steward", "paxoskv_steward_main", PERMANENT, PHYSICAL_ONLY, BEFORE_RECOVERY,
+				 .connects_itself = true, .wait_event = "PaxoskvPrimary"},
+	[WAL_KEEPER] = {"paxoskv WAL keeper", "paxoskv_wal_keeper_main", PERMANENT, PHYSICAL_ONLY,
+					BEFORE_RECOVERY, .connects_itself = true, .wait_event = "PaxoskvStorage"},
+	[ROLE_KEEPER] = {"paxoskv role keeper", "paxoskv_role_keeper_main", FOR_ONE_JOB, PHYSICAL_ONLY,
+					 .connects_itself = true, .kind = WORKER_ROLE_KEEPER, .election_timeouts = 1},
+	[LOGIN_PROBER] = {"paxoskv login prober", "paxoskv_login_prober_main", PERMANENT, PHYSICAL_ONLY,
+					  BEFORE_RECOVERY, .connects_itself = true, .wait_event = "PaxoskvRelay"},
+	[COPY_CHECKER] = {"paxoskv copy checker", "paxoskv_copy_checker_main", PERMANENT, PHYSICAL_ONLY,
+					  BEFORE_RECOVERY, .connects_itself = true, .wait_event = "PaxoskvStorage"},
+	[CONFIGURATION_WORKER] = {"paxoskv configurator", "paxoskv_configuration_main", FOR_ONE_JOB, BOTH_MODES,
+							  DURING_RECOVERY, .election_timeouts = 5},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
@@ -110,10 +117,13 @@ const char *worker_name(WorkerId id)
 	return worker_types[id].name;
 }
 
-/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer, the probers, the range deleter and the configurator need not run beside a restore, and physical mode needs fewer. */
 int workers_slots_needed(void)
 {
-	return (int) lengthof(worker_types) - 10;
+	int n[WORKER_MODES] = {0};
+
+	for (WorkerId id = 0; id < WORKER_IDS; id++)
+		n[worker_types[id].mode] += 1 + worker_types[id].extra_slots;
+	return n[BOTH_MODES] + Max(n[KEYS_ONLY], n[PHYSICAL_ONLY]);
 }
 
 int errhint_worker_slots(void)
@@ -132,19 +142,18 @@ static BackgroundWorker describe(WorkerId id, uint32 argument)
 	const WorkerType *type = &worker_types[id];
 	BackgroundWorker worker = {.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,
 							   .bgw_start_time = BgWorkerStart_RecoveryFinished,
-							   .bgw_restart_time = type->lifetime >= IF_PHYSICAL ? 1 : BGW_NEVER_RESTART,
+							   .bgw_restart_time = type->lifetime == PERMANENT ? 1 : BGW_NEVER_RESTART,
 							   .bgw_library_name = "paxoskv",
 							   .bgw_main_arg = UInt32GetDatum(argument),
 							   .bgw_extra = {(char) id},
 							   .bgw_notify_pid = type->notifies_launcher ? MyProcPid : 0};
 
-	if (paxoskv_physical && (type->lifetime == IF_PHYSICAL || id == CONSENSUS_WORKER))
+	if (paxoskv_physical && type->physical_start == BEFORE_RECOVERY)
 	{
 		worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
 		worker.bgw_start_time = BgWorkerStart_PostmasterStart;
 	}
-	/* A former primary has to keep its fault in mind as a standby, and every standby has the shared configuration. */
-	if (paxoskv_physical && (id == STORAGE_PROBER || id == CONFIGURATION_WORKER))
+	if (paxoskv_physical && type->physical_start == DURING_RECOVERY)
 		worker.bgw_start_time = BgWorkerStart_ConsistentState;
 	strlcpy(worker.bgw_name, type->name, BGW_MAXLEN);
 	strlcpy(worker.bgw_type, type->name, BGW_MAXLEN);
@@ -177,7 +186,8 @@ void workers_register(void)
 	{
 		BackgroundWorker worker = describe(id, 0);
 
-		if (worker_types[id].lifetime >= (paxoskv_physical ? IF_PHYSICAL : PERMANENT))
+		if (worker_types[id].lifetime == PERMANENT &&
+			(worker_types[id].mode != PHYSICAL_ONLY || paxoskv_physical))
 			RegisterBackgroundWorker(&worker);
 	}
 }

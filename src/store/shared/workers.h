@@ -17,8 +17,6 @@ typedef enum WorkerId
 	CONSENSUS_WORKER,
 	APPLY_WORKER,
 	LEASE_KEEPER,
-	TERM_KEEPER,
-	REPLAY_WORKER,
 	SHARD_WORKER,
 	RECOUNT_WORKER,
 	SETTLE_WORKER,
@@ -26,10 +24,6 @@ typedef enum WorkerId
 	SNAPSHOT_RECEIVER,
 	BACKUP_WORKER,
 	RESTORE_WORKER,
-	SCHEMA_CHECKER,
-	INDEX_BUILDER,
-	ANALYZER,
-	RELAY_PROBER,
 	STORAGE_PROBER,
 	RANGE_DELETER,
 	STEWARD,
@@ -41,6 +35,9 @@ typedef enum WorkerId
 	WORKER_IDS
 } WorkerId;
 
+/* More could take the background workers that the node needs for snapshots. */
+#define BACKUPS_MAX 2
+
 extern PGDLLEXPORT void paxoskv_consensus_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_apply_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_lease_main(Datum arg);
@@ -50,12 +47,6 @@ extern PGDLLEXPORT void paxoskv_snapshot_load_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_backup_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_restore_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_settle_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_term_keeper_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_replay_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_analyzer_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_prober_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_storage_prober_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_range_deleter_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_steward_main(Datum arg);
@@ -136,8 +127,7 @@ typedef enum WorkerKind
 	WORKER_APPLY,
 	WORKER_SNAPSHOT_LOADER,
 	WORKER_RANGE_DELETER,
-	WORKER_ROLE_KEEPER,
-	WORKER_SCHEMA_REPLAY /* runs users' code, so it gets none of the exemptions of those above */
+	WORKER_ROLE_KEEPER
 } WorkerKind;
 
 /* Set by worker_start(). */

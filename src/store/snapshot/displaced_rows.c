@@ -10,13 +10,10 @@
 #include "utils/lsyscache.h"
 #include "utils/resowner.h"
 
-#include "store/catalog/pinned_settings.h"
 #include "store/catalog/store_tables.h"
-#include "store/engine/applied_tables.h"
 #include "store/shared/shmem.h"
 #include "store/snapshot/displaced_rows.h"
 
-/* Temporary tables come first in every search_path, and the loader runs users' DDL: no user should choose this name. */
 #define OLD_ROWS "pg_temp.\"paxoskv: rows before the snapshot\""
 
 /* The store's own partitions hold nothing that a client has written. */
@@ -28,7 +25,6 @@ static uint64 slot;
 
 static uint64 run(const char *sql)
 {
-	int settings = replicated_pin_settings();
 	uint64 rows;
 
 	SPI_connect();
@@ -36,27 +32,11 @@ static uint64 run(const char *sql)
 		elog(ERROR, "could not run \"%s\"", sql);
 	rows = SPI_processed;
 	SPI_finish();
-	replicated_unpin_settings(settings);
 	return rows;
 }
 
-/* Calls "use" for each table of user data, with its name and something to select its rows from. */
-static void for_each_table(void (*use)(const char *name, const char *rows))
-{
-	ListCell *cell;
-
-	use("paxoskv.kv", KEYS);
-	foreach (cell, replicated_tables())
-	{
-		const char *name =
-			quote_qualified_identifier(replicated_schema_name(), get_rel_name(lfirst_oid(cell)));
-
-		use(name, name);
-	}
-}
-
 /* A damaged table is one reason for a snapshot, and must not prevent it.  A full disk or a lock fails the load as usual. */
-static void copy_rows(const char *name, const char *rows)
+static void copy_rows(void)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
@@ -64,8 +44,7 @@ static void copy_rows(const char *name, const char *rows)
 	BeginInternalSubTransaction(NULL);
 	PG_TRY();
 	{
-		(void) run(psprintf("INSERT INTO " OLD_ROWS " SELECT %s, row_to_json(t.*)::text FROM %s AS t",
-							quote_literal_cstr(name), rows));
+		(void) run("INSERT INTO " OLD_ROWS " SELECT row_to_json(t.*)::text FROM " KEYS " AS t");
 		ReleaseCurrentSubTransaction();
 	}
 	PG_CATCH();
@@ -80,7 +59,7 @@ static void copy_rows(const char *name, const char *rows)
 		if (table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES &&
 			error->sqlerrcode != ERRCODE_IO_ERROR)
 			ReThrowError(error);
-		ereport(WARNING, (errmsg("paxoskv could not save the old rows of %s: %s", name, error->message)));
+		ereport(WARNING, (errmsg("paxoskv could not save the old rows of paxoskv.kv: %s", error->message)));
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(context);
@@ -97,16 +76,9 @@ bool displaced_begin(void)
 	if (!stopped)
 		return false;
 	slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
-	(void) run("CREATE TABLE " OLD_ROWS " (relation text COLLATE \"C\", data text COLLATE \"C\")");
-	for_each_table(copy_rows);
+	(void) run("CREATE TABLE " OLD_ROWS " (data text COLLATE \"C\")");
+	copy_rows();
 	return true;
-}
-
-static void forget_unchanged(const char *name, const char *rows)
-{
-	(void) run(psprintf("DELETE FROM " OLD_ROWS
-						" WHERE relation = %s AND data IN (SELECT row_to_json(t.*)::text FROM %s AS t)",
-						quote_literal_cstr(name), rows));
 }
 
 void displaced_end(void)
@@ -114,13 +86,13 @@ void displaced_end(void)
 	uint64 n;
 
 	(void) run("ANALYZE " OLD_ROWS);
-	for_each_table(forget_unchanged);
+	(void) run("DELETE FROM " OLD_ROWS " WHERE data IN (SELECT row_to_json(t.*)::text FROM " KEYS " AS t)");
 	if (run("SELECT FROM " OLD_ROWS " LIMIT 1") == 0)
 		return;
 	if (!OidIsValid(get_relname_relid("displaced_rows", get_namespace_oid(PAXOSKV_SCHEMA, false))))
 		(void) run(CREATE_DISPLACED_ROWS);
 	n = run(psprintf("INSERT INTO paxoskv.displaced_rows SELECT now(), " UINT64_FORMAT
-					 ", relation, data::json FROM " OLD_ROWS,
+					 ", 'paxoskv.kv', data::json FROM " OLD_ROWS,
 					 slot));
 	ereport(LOG,
 			(errmsg("paxoskv is saving %llu rows replaced by the snapshot in table paxoskv.displaced_rows",

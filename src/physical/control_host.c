@@ -1,5 +1,5 @@
 /*
- * control.c - hosts the control state of physical mode, which takes the place of the tables in the consensus worker (U1, U25).
+ * control_host.c - hosts the control state of physical mode, which takes the place of the tables in the consensus worker (U1, U25).
  *
  * The *base* is the control state as of a slot whose rows every future primary will have.  Only a base is ever saved, or sent to a node that
  * is behind, and the log is trimmed only through the saved one.  So whichever node becomes the primary finds in its log all the entries
@@ -18,6 +18,8 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "libs/command/policy.h"
+#include "physical/board.h"
+#include "physical/control_host.h"
 #include "store/consensus/consensus.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -26,7 +28,7 @@
 /* A request for a base is this, and then the oldest slot that is of use. */
 #define REQUEST_MAGIC "PXVKBASE"
 #define REQUEST_BYTES 16
-/* A base ends with the cluster version, its CRC and this, unless release 0.6.0 may still have to read it. */
+/* A base ends with the cluster version, its CRC and this, if that is at least VERSION_ON_STANDBYS. */
 #define TRAILER_MAGIC "PXVKVERS"
 #define TRAILER_BYTES 16
 #define FETCH_RETRY_MS 250
@@ -37,7 +39,7 @@ typedef struct Copy
 {
 	uint64 slot;
 	uint32 length; /* 0 if there is none */
-	uint8 bytes[CONTROLLER_BYTES_MAX + TRAILER_BYTES];
+	uint8 bytes[CONTROL_BYTES_MAX + TRAILER_BYTES];
 } Copy;
 
 struct ControlHost
@@ -66,7 +68,7 @@ static void encode(Copy *copy, uint64 slot)
 	uint8 *trailer;
 
 	copy->slot = slot;
-	copy->length = controller->encode(copy->bytes);
+	copy->length = board_encode(copy->bytes);
 	if (version < VERSION_ON_STANDBYS)
 		return;
 	trailer = copy->bytes + copy->length;
@@ -82,11 +84,11 @@ static bool decode(const uint8 *bytes, uint32 length, uint64 *slot, struct paxos
 	const uint8 *trailer = bytes + length - Min(length, TRAILER_BYTES);
 
 	if (length < TRAILER_BYTES || memcmp(trailer + 8, TRAILER_MAGIC, strlen(TRAILER_MAGIC)) != 0)
-		return controller->decode(bytes, length, slot, config);
+		return board_decode(bytes, length, slot, config);
 	if (get_u32(trailer + 4) != crc32c(0, trailer, 4))
 		return false;
 	shmem_raise_cluster_version(get_u32(trailer));
-	return controller->decode(bytes, length - TRAILER_BYTES, slot, config);
+	return board_decode(bytes, length - TRAILER_BYTES, slot, config);
 }
 
 /* ---------------------------------------------------------------- the file */
@@ -142,10 +144,12 @@ static void load(ConsensusWorker *consensus)
 	host->folded = host->saved = host->base.slot;
 }
 
-void control_start(ConsensusWorker *consensus)
+static void start(ConsensusWorker *consensus)
 {
 	struct plog_error error;
 
+	open_log(consensus);
+	snapshot_start(consensus);
 	consensus->control = consensus_part(consensus->control, sizeof(*consensus->control));
 	load(consensus);
 	if (consensus->state.restoring == 0)
@@ -158,32 +162,40 @@ void control_start(ConsensusWorker *consensus)
 	plog_refresh_state(consensus->log, &consensus->state);
 }
 
-void control_begin(ConsensusWorker *consensus, const struct paxos_config *config)
+/* A cluster that has just formed has no saved state, and gets its first one here. */
+static void activate(ConsensusWorker *consensus)
 {
+	const struct paxos_config *config = &consensus->config;
 	Copy *base = &consensus->control->base;
 
 	if (base->length != 0 || config->epoch != 1)
 		return;
-	controller->begin(config);
+	board_begin(config);
 	consensus->control->folded = config->base.slot;
 	encode(base, config->base.slot);
 	if (!save(consensus, base))
 		proc_exit(1);
 }
 
-uint64 control_folded(const ConsensusWorker *consensus)
+/* U29: apply starts only after the first election, so it takes any keys over then. */
+static bool find_base(struct paxos_base *base, bool *has_earlier_keys)
 {
-	return consensus->control->folded;
+	*base = paxos_shared->report.base;
+	*has_earlier_keys = board_has_earlier_keys();
+	return true;
 }
 
-uint64 control_saved(const ConsensusWorker *consensus)
+static StatePosition position(const ConsensusWorker *consensus)
 {
-	return consensus->control->saved;
+	const struct ControlHost *host = consensus->control;
+
+	return (StatePosition){host->folded, host->saved, host->saved, &host->saved_config};
 }
 
-const struct paxos_config *control_saved_config(const ConsensusWorker *consensus)
+/* The control state lies in the log's directory, so an old copy of that would agree with itself. */
+static uint64 highest_slot(const ConsensusWorker *consensus)
 {
-	return &consensus->control->saved_config;
+	return board_folded_slot(&consensus->state.store_id);
 }
 
 /* ---------------------------------------------------------------- folding and proposing */
@@ -227,10 +239,10 @@ static void fold(ConsensusWorker *consensus)
 		if (plog_read(consensus->log, host->folded + 1, &entry, &error) != PLOG_OK)
 			consensus_log_failed(consensus, &error);
 		fold_version(&entry);
-		controller->fold(++host->folded, &entry);
+		board_fold(++host->folded, &entry);
 		plog_release_reads(consensus->log);
 	}
-	advance_base(host, controller->publish(plog_first_slot(consensus->log)));
+	advance_base(host, board_publish(plog_first_slot(consensus->log)));
 }
 
 static void propose(ConsensusWorker *consensus)
@@ -239,7 +251,7 @@ static void propose(ConsensusWorker *consensus)
 	struct operation operation;
 	size_t length;
 
-	if (host->number != 0 || consensus->session == 0 || !controller->next_command(&operation))
+	if (host->number != 0 || consensus->session == 0 || !board_next_command(&operation))
 		return;
 	length = command_size(0, &operation, 1);
 	Assert(length > 0 && length <= sizeof(host->command));
@@ -253,13 +265,13 @@ static void propose(ConsensusWorker *consensus)
 	host_pump_writes(consensus);
 }
 
-void control_resolved(ConsensusWorker *consensus, uint64 number, uint64 slot)
+static void note_resolved(ConsensusWorker *consensus, uint64 number, uint64 slot)
 {
 	if (number == consensus->control->number)
 		consensus->control->resolved_slot = slot;
 }
 
-void control_pump(ConsensusWorker *consensus)
+static void pump(ConsensusWorker *consensus)
 {
 	struct ControlHost *host = consensus->control;
 
@@ -267,7 +279,7 @@ void control_pump(ConsensusWorker *consensus)
 	if (host->number != 0 && host->folded >= host->resolved_slot)
 	{
 		host->number = 0;
-		controller->command_is_done();
+		board_command_is_done();
 	}
 	propose(consensus);
 }
@@ -329,7 +341,7 @@ pg_noreturn static void install(ConsensusWorker *consensus, const uint8 *bytes, 
 	proc_exit(1);
 }
 
-void control_stream_open(void *context, enum transport_stream which, uint32 node_id)
+static void stream_open(void *context, enum transport_stream which, uint32 node_id)
 {
 	ConsensusWorker *consensus = context;
 	uint8 request[REQUEST_BYTES] = REQUEST_MAGIC;
@@ -340,7 +352,7 @@ void control_stream_open(void *context, enum transport_stream which, uint32 node
 		(void) transport_stream_send(consensus->transport, which, request, sizeof(request));
 }
 
-bool control_stream_bytes(void *context, enum transport_stream which, const uint8 *bytes, uint32 length)
+static bool stream_bytes(void *context, enum transport_stream which, const uint8 *bytes, uint32 length)
 {
 	static const char refusal[] =
 		"the cluster runs in physical mode, but paxoskv.physical is off on this node";
@@ -363,7 +375,7 @@ bool control_stream_bytes(void *context, enum transport_stream which, const uint
 	return true;
 }
 
-void control_stream_end(void *context, enum transport_stream which, const char *reason)
+static void stream_end(void *context, enum transport_stream which, const char *reason)
 {
 	((ConsensusWorker *) context)->control->stream_until_ms[which] = 0;
 }
@@ -381,7 +393,7 @@ static bool is_save_due(ConsensusWorker *consensus)
 				consensus->log_options.segment_bytes);
 }
 
-void control_step(ConsensusWorker *consensus)
+static void step(ConsensusWorker *consensus)
 {
 	struct ControlHost *host = consensus->control;
 
@@ -402,7 +414,7 @@ void control_step(ConsensusWorker *consensus)
 		(void) save(consensus, &host->base);
 }
 
-uint64 control_next_deadline(const ConsensusWorker *consensus)
+static uint64 next_deadline(ConsensusWorker *consensus)
 {
 	const uint64 *until_ms = consensus->control->stream_until_ms;
 
@@ -412,3 +424,49 @@ uint64 control_next_deadline(const ConsensusWorker *consensus)
 			   ? consensus->now_ms + FETCH_RETRY_MS / 5
 			   : UINT64_MAX;
 }
+
+/* ---------------------------------------------------------------- membership */
+
+/*
+ * U11, U25: only the primary can read what has been declared, so any other leader hands over to it.  A change of the voters is proposed
+ * only after the WAL voters have made it.
+ */
+static bool plan(ConsensusWorker *consensus, const struct plan_view *view, struct paxos_config *next)
+{
+	int place = config_find(&consensus->config, view->primary_id);
+
+	*next = consensus->config;
+	if (place < 0)
+		return false;
+	if (view->primary_id != (uint32) paxoskv_node_id)
+	{
+		if (!plan_is_good(view, &next->members[place]))
+			return false;
+		/* The primary may have been elected after it had become a WAL voter, but before the stop sign. */
+		next->members[place].learner = false;
+		next->first_leader = view->primary_id;
+		snprintf(next->reason, sizeof(next->reason), "node %u leads, as it is the primary", view->primary_id);
+		return true;
+	}
+	if (plan_step(view, next))
+		return next->first_leader == view->primary_id && board_permits(next);
+	(void) board_permits(&consensus->config);
+	return false;
+}
+
+const StateMachine control_machine = {
+	.start = start,
+	.find_base = find_base,
+	.position = position,
+	.highest_slot = highest_slot,
+	.step = step,
+	.next_deadline = next_deadline,
+	.stream_open = stream_open,
+	.stream_bytes = stream_bytes,
+	.stream_end = stream_end,
+	.plan = plan,
+	.activate = activate,
+	.pump = pump,
+	.resolved = note_resolved,
+	.adjust_plan = board_adjust_plan,
+};
