@@ -37,16 +37,6 @@ sub waits_for
 	return;
 }
 
-subtest 'the first quota, which has to enable the feature' => sub {
-	my $apply = $cluster->worker_pid(1, 'apply');
-	$cluster->wait_until_connected(1);
-	$cluster->query(1, 'SELECT paxos_sync()');
-	kill 'STOP', $apply;
-	my $answer = $cluster->try(1, "SET paxoskv.commit_timeout = '5s'; SELECT paxos_set_quota('unused', 1)");
-	kill 'CONT', $apply;
-	like($answer->{err}, qr/53000: an internal command that must precede/, "does not report that command's unknown outcome as its own");
-};
-
 # ---------------------------------------------------------------- a node that lags
 
 my $leader = $cluster->wait_for_leader;

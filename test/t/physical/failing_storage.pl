@@ -14,7 +14,6 @@ $cluster->change(q{
 	CREATE TABLE large (pad text) WITH (fillfactor = 10); GRANT ALL ON large TO app;
 	INSERT INTO large SELECT repeat('x', 700) FROM generate_series(1, 1000)});
 my $count = 'SELECT count(*) FROM large';
-my $probers = "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'paxoskv storage prober'";
 
 sub path_on { return $cluster->query($_[0], "SELECT pg_relation_filepath('large')"); }
 sub term { return $cluster->status(1, 'term'); }
@@ -48,10 +47,13 @@ subtest 'errors that a client can raise' => sub {
 	is(ask($wire, "DO \$\$BEGIN RAISE 'invalid page in block 9999 of relation ${\path_on(1)}' USING errcode = '$_'; END\$\$"), $_, "RAISE $_")
 	  for qw(58030 58P01 XX001 XX002);
 	is(ask($cluster->wire(2), $_), 'XX001', 'a short read') for $index, "DO 'BEGIN $index; EXCEPTION WHEN OTHERS THEN RAISE; END'";
-	$cluster->wait_for('the prober', sub { ask($cluster->wire(2), $index); $cluster->query(1, $probers) });
-	$cluster->comes_to_show(1, $probers, 0, 'the prober finds nothing');
-	unlike(health_of($cluster, 2), qr/data_disk/, 'the verdict is unchanged');
-	is(term(), $term, '... and so is the term');
+	# The prober lives too briefly to be seen in pg_stat_activity.
+	$cluster->configure(1, 'log_min_messages = debug1');
+	my $has_probed = sub { ask($cluster->wire(2), $index); $cluster->node(1)->log_contains(qr/storage prober.* exited with exit code 0/) };
+	ok($cluster->wait_for('the prober', $has_probed), 'the prober runs');
+	$cluster->configure(1, 'log_min_messages = warning');
+	unlike(health_of($cluster, 2), qr/data_disk/, '... and finds nothing');
+	is(term(), $term, '... so the term is unchanged');
 };
 
 my $path = path_on(1);

@@ -225,7 +225,7 @@ subtest 'blanket grants to the predefined roles' => sub {
 	my $installed = on('b', $granted);
 	# This is what GRANT ON ALL FUNCTIONS did before 0.5.0.
 	on('b', 'GRANT ALL ON ROUTINE ' . on('b', "SELECT string_agg(oid::regprocedure::text, ',') $functions") . ' TO paxoskv_admin, paxoskv_shard');
-	refused('b', "SET ROLE $_; SELECT paxos_backup()", '42501', 'grant on all', "do not let $_ take a backup") for qw(paxoskv_admin shards);
+	refused('b', "SET ROLE $_; SELECT paxos_recover()", '42501', 'grant on all', "do not let $_ discard commands") for qw(paxoskv_admin shards);
 	refused('b', "SET ROLE paxoskv_admin; SELECT paxoskv.shard_call('')", '42501', 'grant on all', '... or an administrator act as a shard');
 	is(on('b', 'SET ROLE paxoskv_admin; SELECT count(*) FROM paxoskv.grants'), 0, 'administrators keep their own functions');
 	is(on('c', "SELECT paxos_get('k07', 'users')"), 'kept', '... and so do shards');

@@ -51,7 +51,8 @@ for my $name ($store->names)
 	check_round("after shard $name has updated the extension");
 }
 $is_moving = 0;
-ok($history->finish, 'all calls have ended');
+is(join("\n", $history->end_round), '', '... nor at the end');
+$history->finish;
 is(join("\n", $store->leftovers), '', 'the shards have settled, and their nodes agree');
 
 done_testing();
