@@ -164,6 +164,9 @@ my $services = $files->write('services', "$text\n[billing]\nhost=elsewhere\n");
 like($cluster->ctl(2, 'join', $services, '-y') . slurp_file($services), qr/^0 .*\[billing\]/s, 'join keeps the other services of a join file');
 refuses('renewing with a certificate from another CA', 'cannot use certificate', 2, 'renew', tls('foreign', 'other'));
 
+like($cluster->ctl(2, 'init', $files->file('new.join')), qr/already a member.*is ready/s, 'any member writes a new join file');
+like(slurp_file($files->file('new.join')), qr/^port=\d+,\d+,\d+$/m, '... with all nodes');
+
 $cluster->put(1, 'apple', 'green');
 $cluster->stop(1);
 
@@ -186,8 +189,6 @@ $cluster->stop(1);
 $cluster->plain_server(1, @patient, "shared_preload_libraries = 'paxoskv'", "paxoskv.peers = '1=" . $cluster->address(1) . "'",
 	"paxoskv.listen = '" . $cluster->address(1) . "'");
 like(slurp_file($file), qr/^port=\d+,\d+/m, 'the join file lists more than the first node');
-like($cluster->ctl(2, 'init', $files->file('new.join')), qr/already a member.*is ready/s, 'any member writes a new one');
-like(slurp_file($files->file('new.join')), qr/^port=\d+,\d+,\d+$/m, '... with all nodes');
 refuses('a service file that includes a join file', 'is not a join file', 2, 'init', $files->write('services', "[billing]\n$text"));
 refuses("a lost member's address", 'adding --force', 1, 'join', $file, $cluster->address(1));
 like($cluster->set_up(1, 'join', '-y', '--force', tls('node')), qr/^0 .*This server is node 1.*healthy/s, '... is taken over with --force');

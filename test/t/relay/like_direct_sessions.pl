@@ -11,7 +11,7 @@ use Test::More;
 use Time::HiRes qw(time);
 
 # The primary must not resign while its WAL is held back.
-my $cluster = PaxosKV::Physical->new(conf => PaxosKV::Config::deviations('relay') . "paxoskv.relay_roles = 'app, boss, tenant, other_tenant'\n");
+my $cluster = PaxosKV::Physical->new(conf => "paxoskv.primary_timeout = '120s'\npaxoskv.relay_roles = 'app, boss, tenant, other_tenant'\n");
 $cluster->change(q{
 	CREATE ROLE boss LOGIN SUPERUSER; CREATE ROLE tenant LOGIN; CREATE ROLE other_tenant LOGIN; CREATE ROLE reader ROLE app, other_tenant;
 	ALTER ROLE other_tenant SET role = reader;

@@ -100,15 +100,18 @@ my $old_token = $cluster->query(1, q{SELECT paxos_lock('queue', '1 h')});
 $cluster->query(1, "SELECT paxos_lease_put($old_token, 'leased', '')");
 $cluster->stop($_, 'immediate') for $cluster->ids;
 
-# The lease keeper would raise the version.
-$cluster->node($_)->append_conf('postgresql.conf', "paxoskv.suspend_at = 'paxoskv lease keeper'") for $cluster->ids;
-$cluster->restart_with(undef, $cluster->ids);
-$cluster->query($_, q{ALTER EXTENSION paxoskv UPDATE TO '0.7.0'}) for $cluster->ids;
+# The version cannot rise while node 3 is down.
+$cluster->restart_with(undef, 1, 2);
+$cluster->query($_, q{ALTER EXTENSION paxoskv UPDATE TO '0.7.0'}) for 1, 2;
 $cluster->wait_until_formed;
-my @waiters = map { $cluster->patient_client($_) } 2, 3;
+my @waiters = ($cluster->patient_client(2));
 $waiters[0]->send(q{SELECT paxos_lock('queue')});
 $cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 2, 'a lock of 0.4.0 gets a waiter before the version rises');
-$cluster->query($_, q{ALTER EXTENSION paxoskv UPDATE; ALTER SYSTEM SET paxoskv.suspend_at = ''; SELECT pg_reload_conf()}) for $cluster->ids;
+$cluster->query($_, 'ALTER EXTENSION paxoskv UPDATE') for 1, 2;
+$cluster->restart_with(undef, 3);
+$cluster->query(3, 'ALTER EXTENSION paxoskv UPDATE');
+$cluster->wait_until_formed;
+push @waiters, $cluster->patient_client(3);
 $cluster->comes_to_show(1, $versions, 'version/8', 'the version rises after an upgrade with all nodes stopped');
 $waiters[1]->send(q{SELECT paxos_lock('queue')});
 $cluster->comes_to_show(1, q{SELECT count(*), (SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'number/%') FROM paxoskv.locks}, '3|1',
@@ -139,9 +142,9 @@ $cluster->comes_to_show(1, $versions, 'version/8', 'the version rises while an u
 my $revision = $cluster->put(1, 'later', 'x');
 $cluster->query(2, "SELECT paxos_wait($revision)");
 $cluster->stop(1);
-$cluster->expect(3, 'stall', like => qr/needs a feature/);
+$cluster->expect(3, 'stall', like => qr/requires paxoskv 0\.8\.0/);
 $cluster->restart_with($released, 2, 3);
-comes_to_log(3, qr/needs a feature that this version of paxoskv does not support/, '0.7.0 stops at the entry that raises the version');
+comes_to_log(3, qr/the cluster requires paxoskv 0\.8\.0 or later/, '0.7.0 stops at the entry that raises the version');
 is($cluster->query(3, q{SELECT count(*) FROM paxoskv.kv WHERE key = 'later'}), 0, '... and applies nothing after it');
 
 done_testing();

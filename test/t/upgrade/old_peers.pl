@@ -10,7 +10,7 @@ use Test::More;
 my $released = "$ENV{TESTDIR}/released/0.4.0/pg";
 plan skip_all => 'version 0.4.0 was not built: test/upgrade/make-released' if !-x "$released/bin/postgres";
 
-my $advice = 'runs paxoskv older than 0.7.0; upgrade all nodes to 0.7.0 first, or stop all nodes and upgrade them together';
+my $advice = 'runs paxoskv older than 0.7.0; upgrade all nodes to 0.7.0 first';
 my $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
 
 sub comes_to_log
