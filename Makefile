@@ -8,7 +8,7 @@ DATA = $(wildcard sql/*--*.sql)
 WIRE = src/libs/transport/paxoskv.pb-c
 SOURCES = $(filter-out $(WIRE).c $(PLUGIN).c src/bin/%,$(shell find src -name '*.c'))
 OBJS = $(sort $(SOURCES:.c=.o)) $(WIRE).o
-PLUGIN = src/serving/guard/paxoskv_login_guard
+PLUGIN = src/physical/guard/paxoskv_login_guard
 
 # A regression test is any file in sql/ that is not an install or upgrade script (those have -- in their names).
 REGRESS = $(foreach file,$(sort $(wildcard sql/*.sql)),$(if $(findstring --,$(file)),,$(basename $(notdir $(file)))))

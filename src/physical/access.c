@@ -10,7 +10,7 @@
 #include "access/xlogrecovery.h"
 
 #include "physical/access.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/logins.h"
 #include "store/shared/settings.h"

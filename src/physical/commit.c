@@ -38,14 +38,14 @@
 #include "physical/runaways.h"
 #include "physical/senders.h"
 #include "libs/command/conversation.h"
-#include "serving/session/effects.h"
-#include "serving/session/session.h"
-#include "serving/term/term.h"
+#include "physical/session/effects.h"
+#include "physical/session/session.h"
+#include "physical/term/term.h"
 #include "store/client/command.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
 #include "store/shared/settings.h"
-#include "store/shared/tickets.h"
+#include "physical/term/tickets.h"
 #include "store/shared/workers.h"
 
 #define TIMEOUT_RETRY_MS 100

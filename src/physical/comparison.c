@@ -33,7 +33,7 @@
 #include "physical/receiver.h"
 #include "physical/tablespaces.h"
 #include "physical/tunnel.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/client/request.h"
 #include "store/shared/injection.h"
 #include "store/shared/workers.h"

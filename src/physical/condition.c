@@ -24,7 +24,7 @@
 #include "physical/disk_space.h"
 #include "physical/replay.h"
 #include "physical/unreadable.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"

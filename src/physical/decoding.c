@@ -15,7 +15,7 @@
 #include "physical/board.h"
 #include "physical/decoding.h"
 #include "physical/senders.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 

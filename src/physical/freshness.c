@@ -19,7 +19,7 @@
 #include "physical/freshness.h"
 #include "physical/receiver.h"
 #include "physical/replay.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
 #include "store/client/request.h"

@@ -19,7 +19,7 @@
 #include "physical/commit.h"
 #include "physical/outcomes.h"
 #include "physical/statements.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/catalog/policy_rows.h"
 #include "store/client/command.h"
 #include "store/client/request.h"

@@ -23,7 +23,7 @@
 #include "physical/board.h"
 #include "physical/freshness.h"
 #include "physical/readers.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/client/port.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"

@@ -28,7 +28,7 @@
 #include "physical/receiver.h"
 #include "physical/senders.h"
 #include "physical/timelines.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
 #include "store/shared/clock.h"

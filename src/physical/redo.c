@@ -11,7 +11,7 @@
 #include "physical/redo.h"
 #include "physical/replay_locks.h"
 #include "physical/tablespaces.h"
-#include "store/shared/tickets.h"
+#include "physical/term/tickets.h"
 
 static void count_tickets(XLogReaderState *record, RedoFunction next)
 {

@@ -26,7 +26,7 @@
 #include "physical/node_file.h"
 #include "physical/postmaster.h"
 #include "physical/replay.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/client/request.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"

@@ -20,7 +20,7 @@
 #include "physical/data_files.h"
 #include "physical/rejoin.h"
 #include "physical/reserve.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/client/request.h"
 
 #define POLL_MS 5

@@ -7,7 +7,7 @@
 #include "postgres.h"
 
 #include "physical/rules/steward.h"
-#include "serving/relay/link.h"
+#include "physical/link/link.h"
 #include "store/client/port.h"
 
 /* PostgreSQL's default for both ends of a stream.  A short timeout could break all streams, and the steward notices a lost one sooner anyway. */

@@ -26,7 +26,7 @@
 #include "pg_compat.h"
 #include "physical/senders.h"
 #include "physical/tunnel.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/client/replies.h"
 #include "store/shared/restart.h"
 

@@ -31,7 +31,7 @@
 #include "physical/rejoin.h"
 #include "physical/replay.h"
 #include "physical/runaways.h"
-#include "serving/term/term.h"
+#include "physical/term/term.h"
 #include "store/apply/log_segments.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"

@@ -1,5 +1,5 @@
 /*
- * backend_model.h - a relayed session's backend, after PostgresMain(), CopyGetData() and src/serving/session/.
+ * backend_model.h - a relayed session's backend, after PostgresMain(), CopyGetData() and src/physical/session/.
  *
  * Its replies depend only on the client's messages.  A message's body is empty, or has a unique number, two actions and padding.
  */

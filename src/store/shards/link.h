@@ -32,7 +32,7 @@ typedef enum ShardMethod
 	METHOD_CHECK_JOIN = 9, /* candidate.c */
 	METHOD_RELOCK = 10,    /* functions.c */
 	METHOD_IS_HELD = 11,   /* route.c */
-	METHOD_HEALTH = 12     /* serving/health/shards.c */
+	METHOD_HEALTH = 12     /* health/shards.c */
 } ShardMethod;
 
 /* ---------------------------------------------------------------- serving */

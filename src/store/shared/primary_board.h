@@ -74,7 +74,7 @@ typedef struct PrimaryBackend
 	pg_atomic_uint32 follows_term; /* see primary_follow_term() */
 	pg_atomic_uint32 routed_pid;   /* see primary_note_routed_session() */
 	pg_atomic_uint32 is_awaited;   /* set by the steward, and reset when the transaction has ended (M40) */
-	pg_atomic_uint32 told_pids[TOLD_PIDS]; /* see serving/session/process_ids.h; 0 if unused */
+	pg_atomic_uint32 told_pids[TOLD_PIDS]; /* see physical/session/process_ids.h; 0 if unused */
 	pg_atomic_uint64
 		namesake_left_ms;   /* any process: when a session with one of this one's IDs has last ended */
 	dlist_node writer_link; /* in "writers" while is_writing is set; protected by the board's lock */
