@@ -22,7 +22,7 @@ SECTIONS
 		*(.text.protect_check_replication* .text.protect_keeps_state* .text.protect_is_protected*)
 		*(.text.protect_needs_row_security* .text.protect_replication_change* .text.protect_*_waiver* .text.is_closed_by_removal*)
 		*(.text.restore_is_pending* .text.read_set_note_* .text.local_effects_note_* .text.admin_functions_check_caller*)
-		*(.text.admin_functions_omit_from_grant* .text.copy_definitions_by_query* .text.grant_name_all_overloads*)
+		*(.text.admin_functions_omit_from_grant*  .text.grant_name_all_overloads*)
 		*(.text.protect_omit_from_* .text.protect_reindex_database* .text.protect_drops_extension* .text.builtin_traits*)
 		*(.text.commit_is_* .text.session_check_statement* .text.session_*_utility* .text.session_note_*)
 		*(.text.session_mark_function* .text.session_mark_target* .text.note_clients_statement* .text.process_ids_note_function*)
@@ -33,7 +33,7 @@ SECTIONS
 		*(.text.*_xact_event* .text.submit .text.lock_release_pending* .text.lock_release_with_commit* .text.release_commit_locks*)
 		*(.text.deferred_writes_operations* .text.session_*_commit* .text.session_mark_transaction*)
 		/* Physical mode */
-		*(.text.physical_executor_start* .text.physical_run_utility* .text.physical_end_* .text.physical_object_access*)
+		*(.text.physical_before_executor* .text.physical_run_utility* .text.physical_end_* .text.physical_note_function* .text.physical_refuse* .text.physical_submit* .text.physical_finish*)
 		*(.text.physical_commits_locally* .text.physical_*_commit* .text.check_builtin* .text.pass_gate*)
 		*(.text.physical_prepare_signals* .text.runaways_check_statement* .text.runaways_end_transaction* .text.client_check_archive_space*)
 		*(.text.postmaster_is_alive* .text.raise_shield* .text.lower_shield* .text.node_file_note*)

@@ -3,8 +3,10 @@
  * primary is.  docs/internals/physical.md has the rules.
  *
  *	 rules/				the control state and all decisions; pure
- *	 engine.c			the callbacks through which the store, serving and src/hooks.c use this folder
- *	 board.c			shared memory, and the callbacks through which the consensus worker folds the control state
+ *	 events.c			what src/hooks.c and the relay tell this folder
+ *	 redo.c				wraps the redo functions
+ *	 board.c			shared memory
+ *	 control_host.c		the control state as the consensus worker's state machine
  *	 steward_worker.c	gathers the facts for those decisions, and carries them out
  *	 switchover.c		paxos_transfer_primary(), and the drain that precedes a transfer
  *	 wal_keeper.c		retains WAL for the other members, and does whatever else may wait for a disk

@@ -16,7 +16,7 @@
  *		 partition, key, value, operand
  *		 8	only with a TTL (cluster version 6): its milliseconds, plus 2^63 if a running TTL is kept
  *
- * Commands on replicated tables (see docs/internals/multi-writer.md) have the header's feature ENTRY_FEATURE_TABLES.  There the
+ * Commands on replicated tables, which a log of release 0.7.0 can contain, have the header's feature ENTRY_FEATURE_TABLES.  There the
  * partition is the table's name, and rows and keys are bytes as row.h has them.  Commands of table format 2 (W22) also have
  * ENTRY_FEATURE_TABLES_2; operation_is_of_format_2() says which operations need it.
  *

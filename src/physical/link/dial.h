@@ -22,7 +22,7 @@ extern bool dial_primary(Link *link, const TermView *view, const Claim *claim);
  */
 extern bool dial_resume(Link *link, StringInfo messages);
 /*
- * U9: connects to that node with a request for its engine, as a WAL sender or as a session.  The link must have its own await().  If "database"
+ * U9: connects to that node with a request of its own, as a WAL sender or as a session.  The link must have its own await().  If "database"
  * is NULL, it is this session's, or else paxoskv.database.  On success, the caller reads the server's greeting, or its refusal.
  */
 extern bool dial_peer(Link *link, const struct paxos_config *config, uint32 node_id, const char *address,

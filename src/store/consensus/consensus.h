@@ -17,6 +17,7 @@
  *	 formation.c		from an empty log to a core (F)
  *	 network.c			the transport, as the settings say
  *	 database.c			whether the database fits the log
+ *	 table_host.c		the tables as the state machine
  *	 clone.c			a physical copy of another member's database (T9)
  *	 damage.c			a log found damaged at the start
  *	 find_log.c			the log is not where it should be
@@ -384,6 +385,7 @@ extern void formation_step(ConsensusWorker *consensus);
 
 /* ---- consensus/database.c */
 
+extern DatabaseState database_reported_state(void);
 /* Through which slot the database holds everything; what its cluster began with counts before the first command. */
 extern uint64 database_applied(ConsensusWorker *consensus);
 /* F5: the cluster has formed, perhaps in a life that ended there, and the log does not say yet where it begins. */

@@ -1,5 +1,5 @@
 /*
- * database.c - this node's tables as the state machine, and whether the state fits the log (D3, D6, T5).
+ * database.c - whether the state fits the log (D3, D6, T5).
  */
 #include "postgres.h"
 
@@ -163,7 +163,7 @@ static bool is_to_be_replaced(ConsensusWorker *consensus)
 		   paxos_id_equal(&table->cluster_id, &config->cluster_id);
 }
 
-static DatabaseState reported_state(void)
+DatabaseState database_reported_state(void)
 {
 	DatabaseState state;
 
@@ -175,12 +175,12 @@ static DatabaseState reported_state(void)
 
 static bool is_extension_updated(void)
 {
-	return reported_state() != EXTENSION_TOO_OLD;
+	return database_reported_state() != EXTENSION_TOO_OLD;
 }
 
 void database_check_version(ConsensusWorker *consensus)
 {
-	DatabaseState state = reported_state();
+	DatabaseState state = database_reported_state();
 
 	if (state == ENGINE_IN_USE)
 		consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -250,79 +250,3 @@ void database_check_joined(ConsensusWorker *consensus)
 	if (found != NULL && joining_is_under_way(consensus))
 		refuse_rows_of_others(consensus, found);
 }
-
-/* ---------------------------------------------------------------- the state machine */
-
-/* The apply worker knows where the database stands; chosen begins there (A5). */
-static void wait_for_apply_report(ConsensusWorker *consensus)
-{
-	for (;;)
-	{
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-		consensus_reload_if_asked(consensus);
-		if (reported_state() != DATABASE_UNKNOWN)
-			return;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH, -1, compat_wait_event("PaxoskvStart"));
-	}
-}
-
-static void start(ConsensusWorker *consensus)
-{
-	wait_for_apply_report(consensus);
-	database_check_version(consensus);
-	open_log(consensus);
-	snapshot_start(consensus);
-}
-
-static bool find_base(struct paxos_base *base, bool *has_earlier_keys)
-{
-	const PaxosShared *shared = paxos_shared;
-
-	*base = shared->report.base;
-	*has_earlier_keys = base->slot > 0 || shared->loads > shared->drops; /* a dump may have no keys */
-	return shared->report.database == DATABASE_READY && shared->report.base_known &&
-		   shared->report.base_loads == shared->loads;
-}
-
-static StatePosition position(const ConsensusWorker *consensus)
-{
-	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
-
-	return (StatePosition){applied, pg_atomic_read_u64(&paxos_shared->flushed_slot), applied,
-						   &paxos_shared->members.table_config};
-}
-
-static uint64 highest_slot(const ConsensusWorker *consensus)
-{
-	return position(consensus).applied;
-}
-
-static void step(ConsensusWorker *consensus)
-{
-	/* A lock may have kept apply from checking this before its first report. */
-	database_check_version(consensus);
-	snapshot_step(consensus);
-}
-
-/* C15: until the jump, what is declared is still the old cluster's. */
-static bool plan(ConsensusWorker *consensus, const struct plan_view *view, struct paxos_config *next)
-{
-	return !force_wants_jump(consensus) && plan_step(view, next);
-}
-
-static const StateMachine table_machine = {
-	.is_in_tables = true,
-	.start = start,
-	.find_base = find_base,
-	.position = position,
-	.highest_slot = highest_slot,
-	.step = step,
-	.next_deadline = snapshot_next_deadline,
-	.stream_open = snapshot_stream_open,
-	.stream_bytes = snapshot_stream_bytes,
-	.stream_end = snapshot_stream_end,
-	.plan = plan,
-};
-
-const StateMachine *state_machine = &table_machine;

@@ -1,7 +1,7 @@
 /*
  * state_machine.h - the state that the consensus worker's log drives, of which there are two kinds.
  *
- * In a cluster of keys, that is this node's tables, which the apply worker writes (database.c).  In physical mode only the primary applies
+ * In a cluster of keys, that is this node's tables, which the apply worker writes (table_host.c).  In physical mode only the primary applies
  * the log, and the tables reach the other nodes through the WAL (U24).  They cannot tell a node how far it has come, or whether it may trim,
  * so the worker folds a small control state instead (physical/control_host.c).
  */
