@@ -423,7 +423,7 @@ static struct state_message full_state(void)
 	m.recount.found = (struct state_point){5, 9, {10, 11}};
 	m.recount.differs = true;
 	m.compares_logs = true, m.log_asked = UINT64_MAX, m.lost = (struct paxos_slots){12, UINT64_MAX};
-	m.table_support = TABLES_FORMAT_2, m.stopped = true, m.recoveries = UINT32_MAX;
+	m.table_support = TABLES_SCHEMA_TAKEN, m.stopped = true, m.recoveries = UINT32_MAX;
 	m.vitals = 3, m.relay_roles = UINT32_MAX, m.vitals_asked = UINT64_MAX, m.vitals_answered = 7;
 	m.connections = UINT32_MAX - 1, m.connection_limit = UINT32_MAX;
 	m.details.certificate_ends_at = INT64_MAX, m.details.ssl_ends_at = -1;
