@@ -49,9 +49,9 @@ subtest 'init' => sub {
 	like($cluster->ctl(1, 'init', $cluster->join_file), qr/^0 /, 'the command can be repeated, even without its options');
 	ok($cluster->footprint(1) eq $before, '... which changes nothing');
 
-	like($cluster->ctl(1, '-d', $database, qw(settings set paxoskv.relay_roles billing)), qr/^0 /, 'a setting is shared');
-	like($cluster->ctl(1, 'init', '-y', $cluster->join_file), qr/^2 .*relay_roles is a shared setting.*paxosctl settings set/s, 'it edits no line that the node would restore');
-	$cluster->ctl(1, '-d', $database, qw(settings reset paxoskv.relay_roles));
+	like($cluster->ctl(1, '-d', $database, qw(settings set max_worker_processes 16)), qr/^0 /, 'a setting is shared');
+	like($cluster->ctl(1, 'init', '-y', $cluster->join_file), qr/^2 .*max_worker_processes is a shared setting.*paxosctl settings set/s, 'it edits no line that the node would restore');
+	$cluster->ctl(1, '-d', $database, qw(settings reset max_worker_processes));
 };
 
 subtest 'join' => sub {
