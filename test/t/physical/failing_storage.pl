@@ -1,4 +1,4 @@
-# I/O errors and overdue I/O show in paxos_health() and move the primary, unless a client has provoked them.  damaged_databases.pl has
+# I/O errors and overdue I/O move the primary, unless a client has provoked them.  damaged_databases.pl has
 # corrupt pages.
 
 use strict;
@@ -28,10 +28,13 @@ sub moves_away
 	my $wire = $cluster->wire($witness);
 	# A node hands over for this reason at most once an hour.
 	unlink $cluster->node($id)->data_dir . '/pgsql_tmp_paxoskv_handover';
+	my $offset = -s $cluster->node($id)->logfile;
 	$cluster->fault($id, $fault);
 	like(ask($wire, $request), $answer, $name);
-	comes_to_report($cluster, $witness, "\\w+ $id data_disk .*I/O errors", '... shows in the verdict');
+	# The restart of a former primary ends its overdue I/O, so only errors stay in the verdict.
+	comes_to_report($cluster, $witness, "\\w+ $id data_disk .*I/O errors", '... shows in the verdict') if $fault =~ /EIO/;
 	my $next = $cluster->wait_for('another primary', sub { $cluster->status($witness, 'primary_id') =~ /^(?!$id)(\d)$/ && $1 });
+	ok($cluster->node($id)->log_contains('term as primary: its disk is full or failing', $offset), '... is logged as the reason');
 	is(ask($cluster->wire($next), $count), 1000, '... and moves the primary to a node that works');
 	$cluster->fault($id);
 	return comes_to_be_healthy($cluster, $next);

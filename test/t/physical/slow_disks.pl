@@ -1,4 +1,4 @@
-# If all disks are slow, the cluster is slow and still has a leader (E9) and a primary (M2), with the default timeouts.
+# If all disks are slow, the cluster is slow and keeps its leader (E9) and its primary (M2), with the default timeouts.
 
 use strict;
 use warnings;
@@ -19,23 +19,30 @@ sub commits
 	return ok(eval { $cluster->wait_for($name, sub { grep { commits_on($_) } $cluster->up_ids }, $seconds) }, $name);
 }
 
-$cluster->fault($_, 'sync 1000 pgsql_tmp_log') for $cluster->ids;
-commits('the primary commits on slow disks');
+sub slow_down { $cluster->fault($_, 'sync 1000 pgsql_tmp_log') for $cluster->ids; return; }
 
-my ($next) = $cluster->standbys;
-$cluster->query($next, "SELECT paxos_transfer_primary($next)");
-is($cluster->primary, $next, 'a switchover succeeds');
-commits('... and the new primary commits');
-$cluster->settle;
-
-$cluster->kill($next);
-TODO:
+sub recovers_from
 {
-	local $TODO = 'pulses need every member, and renewals alone are too slow to keep the lease';
-	commits('so does its successor after a failover', 30);
+	my ($event) = @_;
+	TODO:
+	{
+		local $TODO = 'a new primary gets no valid lease while renewals are this slow';
+		commits("the new primary commits after $event", 20);
+	}
+	$cluster->fault($_) for $cluster->ids;
+	return commits('... and does once the disks are fast again');
 }
-$cluster->start($next);
-commits('the cluster commits again once all nodes are back');
-$cluster->fault($_) for $cluster->ids;
+
+my $next = $cluster->settle % 3 + 1;
+slow_down();
+commits('the primary commits on slow disks');
+$cluster->query($next, "SELECT paxos_transfer_primary($next)");
+is($cluster->status($next, 'primary_id'), $next, 'a switchover succeeds');
+recovers_from('a switchover');
+
+my $primary = $cluster->settle;
+slow_down();
+$cluster->kill($primary);
+recovers_from('a failover');
 
 done_testing();

@@ -1,4 +1,4 @@
-# A volatile built-in function pins its session unless src/serving/session/builtins.c lists it (M39).  This compares those lists with
+# A volatile built-in function pins its session unless src/physical/session/builtins.c lists it (M39).  This compares those lists with
 # pg_proc.  If it fails on a new major version, add each new function to the right list there, or else here.
 
 use strict;
