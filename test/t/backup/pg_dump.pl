@@ -31,7 +31,7 @@ my $archive = PostgreSQL::Test::Utils::tempdir() . '/member.dump';
 $old->node($id)->command_ok([ 'pg_dump', '-d', $old->node($id)->connstr('postgres'), '-f', $dump ], 'pg_dump of a member');
 $old->node($id)->command_ok([ 'pg_dump', '-Fc', '-d', $old->node($id)->connstr('postgres'), '-f', $archive ], '... as an archive, too');
 my $text = slurp_file($dump);
-is_deeply([ $text =~ /^COPY (\S+)/mg ], [ 'paxoskv.dumped_definitions', 'paxoskv.kv' ], '... it holds the DDL history, the rows, and no other table of paxoskv');
+is_deeply([ $text =~ /^COPY (\S+)/mg ], ['paxoskv.kv'], '... it holds the keys, and no other table of paxoskv');
 for my $what ('store_id', 'cluster_id')
 {
 	my $identity = $old->query($id, "SELECT replace($what\::text, '-', '') FROM paxos_status()");

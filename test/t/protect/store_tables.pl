@@ -126,7 +126,7 @@ $cluster->query(1, 'CREATE TABLE orders (flag text); INSERT INTO orders VALUES (
 my $dump = $node->data_dir . '/dump.sql';
 $node->command_ok([ 'pg_dump', '-f', $dump, 'postgres' ], 'pg_dump');
 like(slurp_file($dump), qr/^CREATE EXTENSION IF NOT EXISTS paxoskv/m, '... has the extension');
-unlike(slurp_file($dump), qr/^COPY paxoskv\.(?!kv |dumped_definitions )|CREATE TABLE paxoskv\./m, '... and neither its tables nor other rows than keys and DDL');
+unlike(slurp_file($dump), qr/^COPY paxoskv\.(?!kv )|CREATE TABLE paxoskv\./m, '... and neither its tables nor other rows than keys');
 $node->command_ok([ 'pg_dump', '--data-only', '-t', 'paxoskv.kv', '-f', "$dump.kv", 'postgres' ], 'pg_dump of the table alone');
 
 my $other = PaxosKV::Node->new('other');
