@@ -95,7 +95,7 @@ static void what_a_hello_says(void)
 		handshake_begin(&db, &b, 0, PURPOSE_MESSAGES, challenge_b);
 		taken += handshake_take_hello(&db, &b, da.mine, length) == REFUSE_NOT;
 	}
-	is_u64(taken, 2, "cut off anywhere it is refused, but where those of the two older versions end");
+	is_u64(taken, 0, "a hello that is cut off anywhere is refused");
 	memset(a.cluster_name, 'x', sizeof(a.cluster_name) - 1);
 	memset(&a.store_id, 0xFF, sizeof(a.store_id));
 	memset(&a.cluster_id, 0xFF, sizeof(a.cluster_id));
