@@ -193,7 +193,8 @@ static bool list_nodes(struct connection *connection)
 	{
 		struct node *node = &connection->nodes[i];
 
-		*node = (struct node){.host = part_of(&hosts, i), .hostaddr = part_of(&addresses, i), .port = part_of(&ports, i)};
+		*node = (struct node){
+			.host = part_of(&hosts, i), .hostaddr = part_of(&addresses, i), .port = part_of(&ports, i)};
 		split_port(node);
 	}
 	return true; /* the strings are the nodes' now, as long as the program runs */
