@@ -48,7 +48,7 @@ void session_depart(RecordSink sink)
 	prepared_report(sink);
 	origins_report(sink);
 	prepared_drop_all();
-	/* M19: the next primary may issue the numbers that are cached here. */
+	/* The next primary may issue the numbers that are cached here. */
 	ResetSequenceCaches();
 	if (settings->len == 0)
 		return;

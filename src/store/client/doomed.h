@@ -1,5 +1,5 @@
 /*
- * doomed.h - a transaction block whose work paxoskv has rolled back, and that its client has yet to end (M43, W8).
+ * doomed.h - a transaction block whose work paxoskv has rolled back, and that its client has yet to end (M43).
  *
  * An ordinary aborted block relies on the client having seen the first error, which a driver may swallow.  Its COMMIT succeeds with the
  * tag ROLLBACK, which many drivers ignore, and it answers pings.  In a doomed block, everything but ROLLBACK fails with 40001.

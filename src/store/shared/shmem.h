@@ -119,7 +119,7 @@ typedef enum LogOrigin
 	LOG_ADOPTED /* a copy that is to be the log: it was moved, and the original is gone */
 } LogOrigin;
 
-/* W8: for so long apply waits for a transaction of this server's users before it asks it to go. */
+/* For so long apply waits for a transaction of this server's users before it asks it to go. */
 #define PREEMPT_MS 100
 
 typedef struct Request

@@ -93,7 +93,7 @@ PGresult *donor_ask(struct clone *clone, const char *sql, const char *first, con
 bool donor_choose(struct clone *clone);
 /* Checks that the local log is that of a member, after adding the node if it is new. */
 bool donor_admit(struct clone *clone);
-/* Checks that the donor is current, and that enough other voters have the data for this node to delete its own (M28). */
+/* Checks that the donor is current, and that enough other voters have the data for this node to delete its own. */
 bool donor_check_discard(struct clone *clone);
 /* Returns true if the donor confirms that this node is neither the leader nor the primary. */
 bool donor_sees_follower(struct clone *clone);
