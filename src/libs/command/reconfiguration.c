@@ -557,7 +557,7 @@ static uint32_t merit_of(const struct plan_view *view, const struct paxos_config
 }
 
 /*
- * M34: the last resort in primary mode.  The old voters wait for a successor, but the successor may be waiting for them: for a place
+ * M34: the last resort in physical mode.  The old voters wait for a successor, but the successor may be waiting for them: for a place
  * in a full configuration, or because its zone would have too many votes (G11).  So try each subset of the pending changes, of
  * which there are at most 256.  That is safe only while the primary is live, because its copy is the one known to be usable.
  */

@@ -2,7 +2,7 @@
  * blocking_flush.c - keeps pulses going while the worker waits for a flush outside its main loop (M2).
  *
  * Most flushes run beside the main loop (log_flush.c).  The log cannot go on without those of a promise, a new segment or a trim,
- * and waits for them in the middle of a call.  In primary mode they run on a second thread, and if one is slow, the worker polls
+ * and waits for them in the middle of a call.  On a primary they run on a second thread, and if one is slow, the worker polls
  * the transport meanwhile.  The log and the core must not be entered again, so all that arrives except pulses is held back, in
  * order, as the sockets would have held it.
  */

@@ -22,7 +22,7 @@
 
 #define MEASURE_MS 250
 #define DISK_LOW_BYTES (UINT64CONST(1) << 30)
-/* Jobs such as snapshots can take turns in one slot.  With the default of eight, primary mode leaves two, or one on a shard. */
+/* Jobs such as snapshots can take turns in one slot. */
 #define SPARE_WORKER_SLOTS 1
 
 /* A smart shutdown sends workers no signal, but the postmaster announces it in its lock file. */
