@@ -1,4 +1,4 @@
-# Finds the mechanical mutants of a C file, for mutate-conditions and for test/physical/run-mutants.
+# Finds the mechanical mutants of a C file, for mutate-conditions and for test/sim/physical/run-mutants.
 #
 # A mutant ignores an operand of && or || ("drop"), forces an if ("true", "false"), or exchanges < with <= or > with >=
 # ("bound").  An ignored expression is still evaluated for its side effects.  Assertions, headers and the bounds of

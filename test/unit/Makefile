@@ -53,12 +53,12 @@ $(TRANSPORT_PROGRAMS): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/transport.a $(BUILD)/co
 $(filter-out $(TRANSPORT_PROGRAMS) %/test_shard_model,$(PROGRAMS)): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/core.a
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
-# Without arguments, the model of test/shards does its short run.
-MODEL_OBJECTS := $(patsubst ../shards/%.c,$(BUILD)/model/%.o,$(wildcard ../shards/*.c))
+# Without arguments, the model of test/sim/shards does its short run.
+MODEL_OBJECTS := $(patsubst ../sim/shards/%.c,$(BUILD)/model/%.o,$(wildcard ../sim/shards/*.c))
 $(BUILD)/test_shard_model: $(MODEL_OBJECTS) $(BUILD)/core.a
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
-$(BUILD)/model/%.o: ../shards/%.c
+$(BUILD)/model/%.o: ../sim/shards/%.c
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(CPPFLAGS) -c -o $@ $<
 

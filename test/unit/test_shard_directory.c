@@ -1,7 +1,7 @@
 /*
  * test_shard_directory.c - how declarations become moves, and the rebalancer.
  *
- * The steps of a move and reattaching depend on what happens concurrently, so test/shards covers them.
+ * The steps of a move and reattaching depend on what happens concurrently, so test/sim/shards covers them.
  */
 #include "shard_host.h"
 #include "unit.h"

@@ -2,7 +2,7 @@
  * steward.h - decides what a server has to do about the control state: fence, vote, promote, follow, rejoin or step down.  Pure.
  *
  * On each turn the host gathers the facts, calls steward_step(), and performs the action.  It repeats that while the state changes, and
- * then submits the command of steward_command(), if its last one has been folded.  The simulator in test/physical hosts the same code.
+ * then submits the command of steward_command(), if its last one has been folded.  The simulator in test/sim/physical hosts the same code.
  *
  * Clocks only decide when to act, and how long the lease lasts.  No acknowledged commit depends on them.
  */

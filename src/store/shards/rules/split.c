@@ -8,7 +8,7 @@
 #include "store/shards/rules/guard.h"
 #include "store/shards/rules/rows.h"
 
-/* The model in test/shards can lower this limit. */
+/* The model in test/sim/shards can lower this limit. */
 #ifndef HOME_OPERATIONS_MAX
 #define HOME_OPERATIONS_MAX (COMMAND_OPERATIONS_MAX - DECISION_OWN_OPERATIONS)
 #endif

@@ -3,7 +3,7 @@
 #   make check                          the short run and all planted bugs; the unit layer of "make check" runs this too
 #   make run SEEDS=50000 SEED_BASE=0    more seeds
 #   make write                          records in bugs.def which seeds catch the planted bugs now
-ROOT := ../..
+ROOT := ../../..
 BUILD ?= $(ROOT)/build/shards
 SEEDS ?= 50000
 SEED_BASE ?= 0

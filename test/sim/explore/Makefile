@@ -2,8 +2,8 @@
 #
 #   make run       the short version, for CI: at most 20 s
 #   make full      a few minutes
-#   make mutants   planted bugs of ../sim/mutants: which does it find?
-TOP := ../..
+#   make mutants   planted bugs of ../mutants: which does it find?
+TOP := ../../..
 SOURCE ?= $(TOP)/src
 BUILD ?= $(TOP)/build/explore
 CFLAGS ?= -O2 -g

@@ -6,7 +6,7 @@
 #   make mutants                        replays the test of each condition in the rules; MUTANTS=PATTERN selects some
 #   make write-mutants                  records in "conditions" which tests catch them now
 #   make list-mutants                   describes the mutants
-ROOT := ../..
+ROOT := ../../..
 BUILD ?= $(ROOT)/build/physical
 SEEDS ?= 20000
 SEED_BASE ?= 0

@@ -69,7 +69,7 @@ static bool check_bug(enum bug bug)
 	else
 		printf("ok - %s %s is caught by seed %ld: %s\n", bugs[bug].rule, bugs[bug].name, seed, violation);
 	if (violation != NULL && seed != bugs[bug].seed)
-		printf("# to save this search, run \"make -C test/shards write\"\n");
+		printf("# to save this search, run \"make -C test/sim/shards write\"\n");
 	return violation != NULL;
 }
 
