@@ -10,10 +10,8 @@ CFLAGS ?= -g -O2
 override CFLAGS += -std=gnu11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter $(if $(WERROR),-Werror)
 override CPPFLAGS += -I$(BUILD) -iquote . -iquote $(ROOT)/src -DVERSION='"$(VERSION)"' -MMD -MP
 override CPPFLAGS += -DSERVER_BINDIR='"$(shell $(PG_CONFIG) --bindir)"'
-SERVER_LIBRARIES := $(shell realpath -m --relative-to="$$($(PG_CONFIG) --bindir)" "$$($(PG_CONFIG) --pkglibdir)")
-override CPPFLAGS += -DSERVER_LIBRARIES='"$(SERVER_LIBRARIES)"'
 override CPPFLAGS += $(patsubst %,-I%,$(sort $(INCLUDES) $(addsuffix /internal,$(INCLUDES))))
-LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir) -lpgfeutils -lpgcommon -lpgport -lpq -lzstd -llz4 \
+LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir) -lpgfeutils -lpgcommon -lpgport -lpq -lzstd \
 	-lmicrohttpd -ljansson -lcrypto -lm -ldl -pthread
 
 # The pure code, of which the linker takes what reads the formats of backups and logs.

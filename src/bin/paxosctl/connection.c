@@ -616,7 +616,7 @@ static enum reach connect_node(struct connection *connection, int64_t until)
 		PQfinish(connection->server);
 		connection->server = NULL;
 	}
-	connection->nodes[connection->at].has_refused_password = PQconnectionUsedPassword(connection->server);
+	connection->nodes[connection->at].has_refused_login = PQconnectionUsedPassword(connection->server);
 	connection_leave(connection, trouble_text(NULL, connection->server));
 	return REACH_NO;
 }

@@ -24,8 +24,9 @@ struct node
 	char *host;     /* NULL: libpq's default */
 	char *hostaddr; /* the same */
 	char *port;
-	char *trouble;             /* why it was left; NULL: it was not */
-	bool has_refused_password; /* the last login failed, and the server had asked for one */
+	char *trouble; /* why it was left; NULL: it was not */
+	bool
+		has_refused_login; /* the last one failed after the server had asked for a password, which may have been wrong */
 };
 
 /* Writes the node's address as messages show it. */

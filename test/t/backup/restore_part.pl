@@ -48,6 +48,14 @@ $plain->safe_psql('postgres', "INSERT INTO restored_keys VALUES ('default', 'b/2
 restore('--prefix', 'b/', '--into', $plain->connstr('postgres'));
 is($plain->safe_psql('postgres', q{SELECT string_agg(key, ' ' ORDER BY key) FROM restored_keys}), 'a/1 a/2 a/3 b/1 b/3', 'only selected keys are deleted');
 
+$plain->safe_psql('postgres', 'CREATE ROLE keeper LOGIN; ALTER TABLE restored_keys OWNER TO keeper');
+like(restore('--prefix', 'a/', '--into', $plain->connstr('postgres') . ' user=keeper'), qr/^0 /, "the table's owner needs no privilege to create tables");
+my $writer = IPC::Run::start([ 'psql', '-X', $plain->connstr('postgres'), '-c', 'LOCK restored_keys IN ROW EXCLUSIVE MODE; SELECT pg_sleep(600)' ], '&>', '/dev/null');
+$plain->poll_query_until('postgres', q{SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'});
+like(restore('--prefix', 'a/', '--dry-run', '--into', $plain->connstr('postgres')), qr/^0 /, 'a dry run does not wait for writers');
+$writer->signal('INT');
+$writer->finish;
+
 my $holder = IPC::Run::start([ 'psql', '-X', $plain->connstr('postgres'), '-c', 'LOCK restored_keys; SELECT pg_sleep(600)' ], '&>', '/dev/null');
 my $waiters = q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = };
 $cluster->wait_for('the lock', sub { $plain->safe_psql('postgres', "$waiters 'PgSleep'") });

@@ -473,7 +473,7 @@ static enum step take_batch(struct archiver *archiver, const struct batch *batch
 				 batch->backup_needed, archiver->next);
 	else
 	{
-		/* Z5: a node has healed, so the log may have a transaction that cannot be replayed. */
+		/* Z5: a recovery has changed the state outside of the log. */
 		if (batch->backup_needed > archiver->backup_needed)
 		{
 			archiver->backup_needed = batch->backup_needed;

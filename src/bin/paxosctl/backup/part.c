@@ -31,6 +31,12 @@ PGresult *part_execute(struct part *part, struct connection *server, const char 
 										.in_transaction = true,
 										.keeps_interrupt = true};
 
+	/* An earlier statement may have finished before its cancellation arrived. */
+	if (interrupt_came())
+	{
+		complain("canceled");
+		return NULL;
+	}
 	return ask(server, &statement, timeout_of(part->arguments), NULL);
 }
 

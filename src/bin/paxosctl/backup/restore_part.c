@@ -117,14 +117,20 @@ static bool check_owner(struct part *part)
 }
 
 /* The transaction stays open, so a dry run or an error rolls back on disconnecting. */
-static bool prepare_table(struct part *part)
+static bool prepare_table(struct part *part, bool is_dry)
 {
-	return part_run(part, part->target, copy_text("BEGIN ISOLATION LEVEL READ COMMITTED")) &&
-		   part_run(part, part->target,
-					copy_text("CREATE TABLE IF NOT EXISTS " KEYS_TABLE
-							  " (partition text, key text, value text, revision bigint, "
-							  "written_at timestamptz, PRIMARY KEY (partition, key))")) &&
-		   part_run(part, part->target, copy_text("LOCK TABLE " KEYS_TABLE " IN SHARE ROW EXCLUSIVE MODE")) &&
+	/* IF NOT EXISTS would need the privilege to create tables in any case. */
+	const char *existing = part_value_of(part, copy_text("SELECT to_regclass('" KEYS_TABLE "')"));
+
+	if (existing == NULL || !part_run(part, part->target, copy_text("BEGIN ISOLATION LEVEL READ COMMITTED")))
+		return false;
+	if (existing[0] == '\0')
+		return part_run(part, part->target,
+						copy_text("CREATE TABLE " KEYS_TABLE
+								  " (partition text, key text, value text, revision bigint, "
+								  "written_at timestamptz, PRIMARY KEY (partition, key))"));
+	return (is_dry || part_run(part, part->target,
+							   copy_text("LOCK TABLE " KEYS_TABLE " IN SHARE ROW EXCLUSIVE MODE"))) &&
 		   check_owner(part);
 }
 
@@ -169,7 +175,7 @@ static bool bring_back(struct part *part, struct session *session, const char *p
 	bool is_dry = part->arguments->option[OPTION_DRY_RUN] != NULL;
 	const char *counts;
 
-	if (!(part->fills_table ? prepare_table(part) : part_read_current_keys(part)) || !copy_rows(part))
+	if (!(part->fills_table ? prepare_table(part, is_dry) : part_read_current_keys(part)) || !copy_rows(part))
 		return false;
 	describe_changes(part);
 	if ((counts = part_value_of(

@@ -157,7 +157,7 @@ static bool verify_base(struct restore_plan *plan)
 				 plan->base_path);
 		return false;
 	}
-	if (!is_correct && !interrupt_came() && plan->archive.bases.count > 1 &&
+	if (!is_correct && !interrupt_came() && !plan->contents.has_tables && plan->archive.bases.count > 1 &&
 		plan->base_path != plan->archive.bases.item[0].path)
 		complain("the base backup cannot be used\nHINT:  Move that file out of the directory to restore from "
 				 "an older one and the log after it.");

@@ -235,16 +235,6 @@ bool local_has_extension(struct setup *setup)
 	return local_is_preloaded(setup) && setup->local.version[0] != '\0';
 }
 
-void require_extensions(struct connection *server, const char *place, const PGresult *extensions)
-{
-	for (int i = 0; i < PQntuples(extensions); i++)
-		if (!sql_is_true(server, "SELECT true FROM pg_available_extensions WHERE name = $1",
-						 PQgetvalue(extensions, i, 0)))
-			setup_fail("extension \"%s\" is not available on %s\n"
-					   "HINT:  Install its package there, in version %s.",
-					   PQgetvalue(extensions, i, 0), place, PQgetvalue(extensions, i, 1));
-}
-
 static bool runs_in_database(struct setup *setup, const char *database)
 {
 	if (!sql_is_true(&setup->local, "SELECT true FROM pg_database WHERE datname = $1", database))

@@ -202,8 +202,6 @@ void local_plan_end_of_recovery(struct setup *setup);
 const char *local_find_object(struct setup *setup);
 /* Whether paxoskv is preloaded, and the current database has the extension. */
 bool local_has_extension(struct setup *setup);
-/* Fails unless the server, which messages call "place", has the files of these extensions.  Each row has a name and a version. */
-void require_extensions(struct connection *server, const char *place, const PGresult *extensions);
 /* Returns the value that the setting would have after a restart, or "". */
 const char *local_configured(struct setup *setup, const char *name);
 /* Returns where that file belongs. */

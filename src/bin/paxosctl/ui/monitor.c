@@ -91,6 +91,7 @@ struct monitor
 	bool has_term;
 	bool prepared[N_SAMPLES];
 	int64_t due_ms[N_SAMPLES];
+	int64_t pause_ms; /* after the last attempt to connect */
 };
 
 static void *monitor_main(void *node);
@@ -344,11 +345,24 @@ static bool is_wanted(const struct monitor *monitor)
 	return wanted;
 }
 
+/* Repeating a wrong password could lock the role, but libpq does not tell that from a refusal that passes.  So the pause grows. */
+static void reconnect(struct monitor *monitor)
+{
+	bool is_refused;
+	char *trouble;
+
+	monitor->server = ui_connect(monitor->node, SESSION_CONSOLE, &monitor->schema, &trouble, &is_refused);
+	if (monitor->server != NULL || !is_refused)
+		monitor->pause_ms = RECONNECT_MS;
+	else
+		monitor->pause_ms = monitor->pause_ms < LONG_PAUSE_MS / 4 ? 4 * monitor->pause_ms : LONG_PAUSE_MS;
+	if (monitor->server == NULL)
+		disconnect(monitor, trouble, monitor->pause_ms);
+}
+
 static void *monitor_main(void *node)
 {
-	struct monitor monitor = {.node = node};
-	bool lacks_password;
-	char *trouble;
+	struct monitor monitor = {.node = node, .pause_ms = RECONNECT_MS};
 
 	while (!interrupt_came())
 	{
@@ -356,9 +370,8 @@ static void *monitor_main(void *node)
 			continue;
 		if (monitor.server != NULL)
 			take_samples(&monitor);
-		else if ((monitor.server =
-					  ui_connect(node, SESSION_CONSOLE, &monitor.schema, &trouble, &lacks_password)) == NULL)
-			disconnect(&monitor, trouble, lacks_password ? LONG_PAUSE_MS : RECONNECT_MS);
+		else
+			reconnect(&monitor);
 	}
 	PQfinish(monitor.server);
 	free(monitor.schema);

@@ -58,7 +58,7 @@ static void ignore_notice(void *unused, const PGresult *notice)
 }
 
 PGconn *ui_connect(const struct ui_node *node, enum session_kind kind, char **schema, char **trouble,
-				   bool *lacks_password)
+				   bool *is_refused)
 {
 	struct node address = node->address;
 	struct connection connection = connection_to_node(&node->ui->models[kind], &address);
@@ -71,8 +71,8 @@ PGconn *ui_connect(const struct ui_node *node, enum session_kind kind, char **sc
 	else if (address.trouble != NULL && strstr(address.trouble, "unsupported startup parameter") != NULL)
 		connection_blame(&connection, format_text("%s" POOLER_HINT, address.trouble));
 	*trouble = NULL;
-	if (lacks_password != NULL)
-		*lacks_password = address.has_refused_password;
+	if (is_refused != NULL)
+		*is_refused = address.has_refused_login;
 	if (connection.server == NULL)
 		*trouble = address.trouble != NULL ? address.trouble : copy_text("the console is shutting down");
 	else

@@ -76,7 +76,7 @@ void ui_prepare_models(struct ui *ui, const struct connection *given);
 
 /* Returns a new connection, or NULL and the reason, which the caller frees.  "schema" can be NULL. */
 PGconn *ui_connect(const struct ui_node *node, enum session_kind kind, char **schema, char **trouble,
-				   bool *lacks_password);
+				   bool *is_refused);
 
 /* Runs a statement of the console's own.  Returns its last result, or NULL if the server did not answer in time. */
 PGresult *ui_execute(PGconn *server, const char *sql, int64_t timeout_ms);
