@@ -192,15 +192,40 @@ static void report_unreadable(ApplyWorker *apply, const ErrorData *error)
 					  error->detail ? errdetail_internal("%s", error->detail) : 0));
 }
 
+/* The engines' tables have to be readable, but unreadable keys must not keep apply from waiting for a snapshot. */
+static bool uses_engine(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+	volatile bool is_in_use;
+
+	apply_begin_transaction("checking for the table engines");
+	is_in_use = engines_have_tables();
+	PG_TRY();
+	{
+		is_in_use = is_in_use || engines_are_in_use();
+		worker_end_transaction();
+	}
+	PG_CATCH();
+	{
+		ErrorData *error = apply_take_error(context);
+
+		if (table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
+			ReThrowError(error);
+		FreeErrorData(error);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	return is_in_use;
+}
+
 /* Returns false, and reports the reason, if this version must leave the database alone. */
 static bool is_usable(ApplyWorker *apply)
 {
-	bool has_engine;
+	bool has_engine = !paxoskv_physical && uses_engine();
 	bool is_too_old;
 
 	apply_begin_transaction("checking the extension's version");
 	PushActiveSnapshot(GetTransactionSnapshot());
-	has_engine = !paxoskv_physical && engines_are_in_use();
 	is_too_old = !store_has_extension_version(EXTENSION_OLDEST);
 	PopActiveSnapshot();
 	worker_end_transaction();

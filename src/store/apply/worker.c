@@ -200,7 +200,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 static int errhint_stopped(const ApplyEntry *entry, bool of_tables)
 {
 	if (entry_needs_engine(&entry->entry))
-		return errhint(ENGINES_HINT);
+		return errhint(ENGINES_HINT " If the cluster has already left them, call paxos_resync() instead.");
 	if (of_tables)
 		return errhint("Nothing is skipped; the slot is retried every %d seconds. Fix the "
 					   "cause; resync only if this node's tables are unreadable. " RESYNC_ADVICE,

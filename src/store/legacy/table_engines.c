@@ -57,12 +57,14 @@ static bool has_row(const char *name, AttrNumber flag)
 /* This and the next function need no snapshot, so they can run before the transaction has taken one. */
 static bool has_multi_writer_objects(void)
 {
-	return has_row("table_state", 0) || ddl_history_has_objects(ddl_history_read(NULL));
+	return OidIsValid(store_find_relation("table_state")) &&
+		   (has_row("table_state", 0) || ddl_history_has_objects(ddl_history_read(NULL)));
 }
 
-static bool has_replicated_schemas(void)
+bool engines_have_tables(void)
 {
-	return has_row("replicated_objects", 0) || has_row("replay_queue", REPLAY_QUEUE_IS_LAST);
+	return has_multi_writer_objects() || has_row("replicated_objects", 0) ||
+		   has_row("replay_queue", REPLAY_QUEUE_IS_LAST);
 }
 
 bool engines_have_term(void)
@@ -86,8 +88,7 @@ static bool is_leaving_primary_mode(void)
 /* Physical mode ignores what primary mode has left.  The multi-writer tables matter there only until engines_forget(). */
 bool engines_are_in_use(void)
 {
-	return has_multi_writer_objects() ||
-		   (!paxoskv_physical && (has_replicated_schemas() || is_leaving_primary_mode()));
+	return paxoskv_physical ? has_multi_writer_objects() : engines_have_tables() || is_leaving_primary_mode();
 }
 
 pg_noreturn static void refuse(void)
@@ -116,10 +117,8 @@ static enum
 static bool is_guarded(void)
 {
 	if (unlikely(session == SESSION_UNCHECKED))
-		session = !paxoskv_physical && client_in_store_database() &&
-						  (has_multi_writer_objects() || has_replicated_schemas())
-					  ? SESSION_GUARDED
-					  : SESSION_FREE;
+		session = !paxoskv_physical && client_in_store_database() && engines_have_tables() ? SESSION_GUARDED
+																						   : SESSION_FREE;
 	return session == SESSION_GUARDED;
 }
 

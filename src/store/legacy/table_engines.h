@@ -19,10 +19,11 @@
 #define ENGINES_DETAIL "This version has changed nothing, and has not joined the cluster."
 #define ENGINES_HINT "Reinstall 0.7.0, restart, and follow " LEAVING_THE_ENGINES "."
 
-/* These two need a transaction and an active snapshot.  The second raises 55000. */
+/* These two need a transaction.  The second raises 55000. */
 extern bool engines_are_in_use(void);
 extern void engines_refuse_if_in_use(void);
-/* Like that, but does not read the keys, and never fails in physical mode. */
+/* Like those, but they do not read the keys.  The second never fails in physical mode. */
+extern bool engines_have_tables(void);
 extern void engines_refuse_if_has_tables(void);
 
 /* Whether the key of primary mode's term exists.  That is part of what a command in an old log means. */

@@ -286,7 +286,6 @@ static void load_ddl_history(void)
 
 void load_tables(void)
 {
-	/* Apply cannot check this while the tables are unreadable, and a snapshot is the remedy for that. */
 	in.taking = true;
 	engines_refuse_if_has_tables();
 
