@@ -1,8 +1,7 @@
 /*
  * access.c - decides from the test logins whether the others could follow a node, and whether the primary has to be replaced.
-  *
+ *
  * A node that takes no part in the tests counts as able to follow and to be followed.
-
  */
 #include "postgres.h"
 

@@ -273,7 +273,7 @@ void physical_check_commit(XactEvent event)
 	if (!physical_needs_quorum(event))
 		return;
 	replay_pace_commit();
-	(void) term_begin_write("commit");
+	term_begin_write("commit");
 	if (session_status.ticket != 0)
 		pin_if_unlogged();
 	/* Such a worker would later finish the transaction without passing any hook, and so without the shield. */
@@ -356,7 +356,7 @@ void physical_finish_prepared(RunStatement next, void *argument)
 		next(argument);
 		return;
 	}
-	(void) term_begin_write("finish a prepared transaction");
+	term_begin_write("finish a prepared transaction");
 	raise_shield(false);
 	next(argument);
 	exit_if_orphaned();

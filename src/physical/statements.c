@@ -153,7 +153,7 @@ static void begin_write(void)
 		return;
 	physical_prepare_signals();
 	runaways_check_statement();
-	(void) term_begin_write("write");
+	term_begin_write("write");
 	/* SET outranks the server's override.  Without the counts, commit.c cannot tell whether the rows have gone to an unlogged table. */
 	if (!pgstat_track_counts)
 		session_note_local_rows();

@@ -80,14 +80,14 @@ static Claim *authenticate_secondary(Port *port)
 }
 
 /* The secondary may have learned of the term before this node has, or before this node has caught up. */
-static void bind_to_term(const Claim *claim, uint64 term)
+static void bind_to_term(const Claim *claim)
 {
 	uint64 deadline = request_deadline();
 
 	primary_follow_term(true);
-	while (primary_active_term() != term || !term_bind_movable_session())
+	while (primary_active_term() != claim->term || !term_bind_movable_session())
 	{
-		if (pg_atomic_read_u64(&primary_board->term) > term ||
+		if (pg_atomic_read_u64(&primary_board->term) > claim->term ||
 			pg_atomic_read_u32(&primary_board->is_retiring) != 0 || request_time_left(deadline) == 0)
 			ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
 							errmsg("node %d is not serving as the primary", paxoskv_node_id)));
@@ -129,7 +129,7 @@ bool remote_admit(Port *port)
 	}
 	if (am_walsender)
 		elog(FATAL, "cannot relay a replication connection");
-	bind_to_term(claim, claim->term);
+	bind_to_term(claim);
 	AcceptInvalidationMessages();
 	check_claim(claim);
 	/* InitPostgres() holds a pointer to this string, which is as long as a name can be. */

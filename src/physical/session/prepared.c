@@ -7,10 +7,7 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
-#include "access/transam.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_collation.h"
 #include "catalog/pg_type.h"
 #include "commands/prepare.h"
 #include "common/hashfn.h"
@@ -26,7 +23,6 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/syscache.h"
 
 #include "pg_compat.h"
 #include "libs/command/conversation.h"
@@ -90,55 +86,20 @@ void prepared_begin_tracking(void)
 
 /* ---------------------------------------------------------------- types and collations */
 
-/* The OID is followed by a schema and a name, which are empty if every node has the same OID. */
-static void add_reference(StringInfo record, int cache, Oid oid)
+/* All nodes have the same OIDs.  The record has room for a schema and a name too, which 0.7.0 reads. */
+static void add_reference(StringInfo record, Oid oid)
 {
-	HeapTuple tuple = cache == TYPEOID || oid < FirstGenbkiObjectId || !IsTransactionState()
-						  ? NULL
-						  : SearchSysCacheCopy1(cache, ObjectIdGetDatum(oid));
-	char *schema = NULL;
-	const char *name = "";
-
-	if (tuple != NULL)
-	{
-		schema = get_namespace_name(((Form_pg_collation) GETSTRUCT(tuple))->collnamespace);
-		name = NameStr(((Form_pg_collation) GETSTRUCT(tuple))->collname);
-	}
 	pq_sendint32(record, oid);
-	record_add_text(record, schema != NULL ? schema : "");
-	record_add_text(record, name);
-	if (schema != NULL)
-		pfree(schema);
-	if (tuple != NULL)
-		heap_freetuple(tuple);
+	record_add_text(record, "");
+	record_add_text(record, "");
 }
 
-typedef struct Reference
-{
-	Oid oid; /* on the previous node */
-	Oid schema;
-	const char *name;
-} Reference;
-
-static Reference read_reference(StringInfo record)
+static Oid read_reference(StringInfo record)
 {
 	Oid oid = pq_getmsgint(record, 4);
-	const char *schema = pq_getmsgrawstring(record);
 
-	return (Reference){oid, schema[0] != '\0' ? get_namespace_oid(schema, true) : InvalidOid,
-					   pq_getmsgrawstring(record)};
-}
-
-static Oid find_collation(Reference collation)
-{
-	const int encodings[] = {GetDatabaseEncoding(), -1};
-	Oid oid = InvalidOid;
-
-	if (collation.name[0] == '\0')
-		return collation.oid;
-	for (int i = 0; i < (int) lengthof(encodings) && !OidIsValid(oid); i++)
-		oid = GetSysCacheOid3(COLLNAMEENCNSP, Anum_pg_collation_oid, CStringGetDatum(collation.name),
-							  Int32GetDatum(encodings[i]), ObjectIdGetDatum(collation.schema));
+	(void) pq_getmsgrawstring(record);
+	(void) pq_getmsgrawstring(record);
 	return oid;
 }
 
@@ -192,16 +153,16 @@ static StringInfo make_signature(const CachedPlanSource *source, int flags)
 							   (source->resultDesc != NULL ? RETURNS_ROWS : 0));
 	pq_sendint32(signature, source->num_params);
 	for (int i = 0; i < source->num_params; i++)
-		add_reference(signature, TYPEOID, source->param_types[i]);
+		add_reference(signature, source->param_types[i]);
 	pq_sendint32(signature, count_columns(source));
 	for (int i = 0; i < count_columns(source); i++)
 	{
 		Form_pg_attribute column = TupleDescAttr(source->resultDesc, i);
 
 		record_add_text(signature, NameStr(column->attname));
-		add_reference(signature, TYPEOID, column->atttypid);
+		add_reference(signature, column->atttypid);
 		pq_sendint32(signature, column->atttypmod);
-		add_reference(signature, COLLOID, column->attcollation);
+		add_reference(signature, column->attcollation);
 	}
 	return signature;
 }
@@ -436,10 +397,10 @@ static TupleDesc read_columns(StringInfo record, MemoryContext memory)
 	for (int i = 1; i <= columns->natts; i++)
 	{
 		const char *name = pq_getmsgrawstring(record);
-		Oid type = read_reference(record).oid;
+		Oid type = read_reference(record);
 
 		TupleDescInitEntry(columns, (AttrNumber) i, name, type, (int32) pq_getmsgint(record, 4), 0);
-		TupleDescInitEntryCollation(columns, (AttrNumber) i, find_collation(read_reference(record)));
+		TupleDescInitEntryCollation(columns, (AttrNumber) i, read_reference(record));
 	}
 	return columns;
 }
@@ -471,7 +432,7 @@ static Statement *restore_statement(uint64 key, StringInfo record)
 	bool is_deferred;
 
 	for (int i = 0; i < n_parameters; i++)
-		parameters[i] = read_reference(record).oid;
+		parameters[i] = read_reference(record);
 	standard_conforming_strings = (flags & STANDARD_STRINGS) != 0;
 	raw = parse_statement(text, (flags & FROM_SQL) != 0);
 	source = CreateCachedPlan(raw, text, raw != NULL ? CreateCommandTag(raw->stmt) : CMDTAG_UNKNOWN);

@@ -60,7 +60,7 @@ void tracking_send_report(enum report_kind kind, const void *body, size_t length
 	replies_send(RELAY_MESSAGE, report, 1 + length);
 }
 
-void tracking_send_record(uint64 key, const char *bytes, int length)
+static void tracking_send_record(uint64 key, const char *bytes, int length)
 {
 	StringInfoData report;
 

@@ -63,7 +63,6 @@ extern bool tracking_has_term_ended(void);
 /* Brings session_status and the relay's records up to date. */
 extern void tracking_settle(bool is_idle);
 extern void tracking_send_report(enum report_kind kind, const void *body, size_t length);
-extern void tracking_send_record(uint64 key, const char *bytes, int length);
 /* These send nothing if the relay is up to date. */
 extern void tracking_send_status(const struct session_status *status);
 extern void tracking_report_settings(void);

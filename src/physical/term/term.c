@@ -221,12 +221,12 @@ static bool try_begin_write(void)
 	return false;
 }
 
-uint64 term_begin_write(const char *what)
+void term_begin_write(const char *what)
 {
 	uint64 deadline = 0;
 
 	if (transaction_term != 0)
-		return transaction_term;
+		return;
 	while (!try_begin_write())
 	{
 		/* The steward limits a drain.  If it gives up the transfer, this node is still the primary. */
@@ -239,7 +239,6 @@ uint64 term_begin_write(const char *what)
 	ConditionVariableCancelSleep();
 	Assert(session_term != 0);
 	transaction_term = session_term;
-	return transaction_term;
 }
 
 uint64 term_of_transaction(void)

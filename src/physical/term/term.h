@@ -32,10 +32,10 @@ extern bool term_lasts(uint64 term);
 extern void term_check_session(void);
 
 /*
- * Registers the transaction as one that may write or lock rows, and returns its term.  Waits if this node is
+ * Registers the transaction as one that may write or lock rows.  Waits if this node is
  * about to become the primary, and raises 25006 if it is a secondary.  "what" completes "cannot ... on a secondary".
  */
-extern uint64 term_begin_write(const char *what);
+extern void term_begin_write(const char *what);
 /* Returns the term in which the transaction has registered, or 0. */
 extern uint64 term_of_transaction(void);
 extern void term_end_write(void);
@@ -44,7 +44,6 @@ extern bool term_is_ours(void);
 
 /* For the steward, once this node has been promoted: lets sessions write in the claimed term.  Returns false if that has ended. */
 extern bool term_activate(uint64 term);
-/* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
 extern bool term_node_is_live(uint32 node_id);
 /* Whether the node has been declared to leave the cluster, or to be a replica.  It may keep its vote for a long time yet. */
 extern bool term_node_is_unwanted(uint32 node_id);

@@ -5,16 +5,13 @@
  */
 #include "postgres.h"
 
-#include "commands/extension.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
 #include "store/backup/backup.h"
 #include "libs/command/row.h"
 #include "store/catalog/store_tables.h"
-#include "store/catalog/system_catalogs.h"
 #include "store/catalog/text_row.h"
 #include "store/legacy/table_engines.h"
 #include "store/shared/settings.h"
@@ -26,29 +23,6 @@ static List *add(List *fields, const char *name, const char *value)
 	return lappend(lappend(fields, pstrdup(name)), pstrdup(value));
 }
 
-static List *add_all(List *fields, const char *name, const List *values)
-{
-	ListCell *cell;
-
-	foreach (cell, values)
-		fields = add(fields, name, lfirst(cell));
-	return fields;
-}
-
-static char *own_schema(void)
-{
-	return get_namespace_name(extension_schema(get_extension_oid(PAXOSKV_EXTENSION, false)));
-}
-
-/* Returns no element if the column is null. */
-static List *database_column(const char *name)
-{
-	return catalog_query(
-		psprintf("SELECT %s FROM pg_database WHERE datname = current_database() AND %s IS NOT NULL", name,
-				 name),
-		NULL);
-}
-
 List *manifest_describe(void)
 {
 	List *fields = NIL;
@@ -56,14 +30,7 @@ List *manifest_describe(void)
 	fields = add(fields, "cluster_name", paxoskv_cluster_name);
 	fields = add(fields, "node_id", psprintf("%d", paxoskv_node_id));
 	fields = add(fields, "time", psprintf(INT64_FORMAT, GetCurrentTimestamp() + UNIX_EPOCH_US));
-	fields = add(fields, "postgres", PG_MAJORVERSION);
-	fields = add_all(fields, "locale", database_column("datcollate"));
-	fields = add_all(fields, "ctype", database_column("datctype"));
-	fields = add_all(fields, "locale_provider", database_column("datlocprovider"));
-	fields = add_all(fields, "provider_locale",
-					 database_column(PG_MAJORVERSION_NUM >= 17 ? "datlocale" : "daticulocale"));
-	fields = add(fields, "collation", catalog_locale());
-	return add(fields, "functions_in", own_schema());
+	return add(fields, "postgres", PG_MAJORVERSION);
 }
 
 StringInfo manifest_make(List *fields, TableSize size)

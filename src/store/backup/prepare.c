@@ -89,8 +89,7 @@ static void check_members(void)
 	uint32 node_id;
 
 	client_look_at_members(palloc(sizeof(MembersView)));
-	if (shmem_cluster_version() < VERSION_CURRENT &&
-		(node_id = client_member_without(VERSION_CURRENT, 0)) != 0)
+	if (shmem_cluster_version() < VERSION_CURRENT && (node_id = client_member_without(VERSION_CURRENT)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot restore while node %u is not known to run this version of paxoskv", node_id),

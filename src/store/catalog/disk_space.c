@@ -86,20 +86,16 @@ static char *pretty(uint64 bytes)
 	return TextDatumGetCString(DirectFunctionCall1(pg_size_pretty, Int64GetDatum((int64) bytes)));
 }
 
-void disk_check_room(uint64 needed, uint64 replaced)
+/* A restore replaces at most the whole database. */
+void disk_check_capacity(uint64 needed)
 {
 	uint64 free_bytes = disk_free_bytes();
 
-	if (needed > free_bytes + replaced)
+	if (needed > free_bytes &&
+		needed > free_bytes + DatumGetUInt64(
+								  DirectFunctionCall1(pg_database_size_oid, ObjectIdGetDatum(MyDatabaseId))))
 		ereport(ERROR, (errcode(ERRCODE_DISK_FULL), errmsg("not enough disk space for the copy"),
 						errdetail("It needs about %s, and the database's file system has %s free.",
 								  pretty(needed), pretty(free_bytes)),
 						errhint("Free some space, or enlarge the file system.")));
-}
-
-void disk_check_capacity(uint64 needed)
-{
-	if (needed > disk_free_bytes())
-		disk_check_room(needed, (uint64) DatumGetInt64(DirectFunctionCall1(pg_database_size_oid,
-																		   ObjectIdGetDatum(MyDatabaseId))));
 }

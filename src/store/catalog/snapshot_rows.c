@@ -279,7 +279,7 @@ static uint64 row_bytes(const SnapshotTable *table, const SnapshotRow *row)
 	return bytes;
 }
 
-TupleTableSlot *snapshot_writer_slot(SnapshotWriter *writer)
+static TupleTableSlot *snapshot_writer_slot(SnapshotWriter *writer)
 {
 	TupleTableSlot *slot = writer->slots[writer->n_slots];
 
@@ -294,7 +294,7 @@ TupleTableSlot *snapshot_writer_slot(SnapshotWriter *writer)
 	return slot;
 }
 
-void snapshot_writer_add(SnapshotWriter *writer, uint64 bytes)
+static void snapshot_writer_add(SnapshotWriter *writer, uint64 bytes)
 {
 	ExecMaterializeSlot(writer->slots[writer->n_slots]);
 	writer->n_slots++;

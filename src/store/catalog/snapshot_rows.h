@@ -86,9 +86,6 @@ typedef struct SnapshotWriter
 extern void snapshot_writer_begin(SnapshotWriter *writer, const SnapshotTable *table);
 /* The same into new files, which are to take the place of the table's: snapshot_rewrite_finish(). */
 extern void snapshot_writer_begin_anew(SnapshotWriter *writer, const SnapshotTable *table);
-/* Into any other table: the caller fills the slot, and says how many bytes that was. */
-extern TupleTableSlot *snapshot_writer_slot(SnapshotWriter *writer);
-extern void snapshot_writer_add(SnapshotWriter *writer, uint64 bytes);
 
 /* The row is copied; it is in the table after the next snapshot_writer_flush() at the latest. */
 extern void snapshot_writer_insert(SnapshotWriter *writer, const SnapshotRow *row);

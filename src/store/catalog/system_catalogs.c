@@ -21,7 +21,7 @@
 
 #include "store/catalog/system_catalogs.h"
 
-static List *scan_dependencies(Oid catalog, Oid object, bool incoming)
+List *dependencies_of(Oid catalog, Oid object)
 {
 	Relation depend = table_open(DependRelationId, AccessShareLock);
 	List *found = NIL;
@@ -29,30 +29,21 @@ static List *scan_dependencies(Oid catalog, Oid object, bool incoming)
 	SysScanDesc scan;
 	HeapTuple tuple;
 
-	ScanKeyInit(&keys[0], incoming ? Anum_pg_depend_refclassid : Anum_pg_depend_classid,
-				BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(catalog));
-	ScanKeyInit(&keys[1], incoming ? Anum_pg_depend_refobjid : Anum_pg_depend_objid, BTEqualStrategyNumber,
-				F_OIDEQ, ObjectIdGetDatum(object));
-	scan = systable_beginscan(depend, incoming ? DependReferenceIndexId : DependDependerIndexId, true, NULL,
-							  2, keys);
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(catalog));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(depend, DependDependerIndexId, true, NULL, 2, keys);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		Form_pg_depend row = (Form_pg_depend) GETSTRUCT(tuple);
 		Dependency *dependency = palloc(sizeof(*dependency));
 
-		dependency->object = incoming ? (ObjectAddress){row->classid, row->objid, row->objsubid}
-									  : (ObjectAddress){row->refclassid, row->refobjid, row->refobjsubid};
+		dependency->object = (ObjectAddress){row->refclassid, row->refobjid, row->refobjsubid};
 		dependency->type = row->deptype;
 		found = lappend(found, dependency);
 	}
 	systable_endscan(scan);
 	table_close(depend, AccessShareLock);
 	return found;
-}
-
-List *dependencies_of(Oid catalog, Oid object)
-{
-	return scan_dependencies(catalog, object, false);
 }
 
 Oid extension_schema(Oid extension)
@@ -110,15 +101,4 @@ List *catalog_query(const char *sql, const char *argument)
 	SetUserIdAndSecContext(user, security);
 	AtEOXact_GUC(true, settings);
 	return values;
-}
-
-/* The spellings "en_US.UTF-8" and "en_US.utf8" name the same locale. */
-#define OWN_LOCALE                                                                                           \
-	"SELECT replace(lower(concat_ws(' ', datcollate, datctype, datlocprovider, "                             \
-	"to_jsonb(d) ->> 'daticulocale', to_jsonb(d) ->> 'datlocale')), 'utf-8', 'utf8') "                       \
-	"FROM pg_database AS d WHERE datname = current_database()"
-
-char *catalog_locale(void)
-{
-	return linitial(catalog_query(OWN_LOCALE, NULL));
 }

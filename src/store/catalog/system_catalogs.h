@@ -15,7 +15,7 @@ typedef struct Dependency
 	char type; /* a DependencyType */
 } Dependency;
 
-/* Return lists of Dependency: what the object or any of its columns depends on, and what depends on it. */
+/* Returns a list of Dependency: what the object or any of its columns depends on. */
 extern List *dependencies_of(Oid catalog, Oid object);
 
 extern Oid extension_schema(Oid extension);
@@ -25,8 +25,5 @@ extern Oid extension_schema(Oid extension);
  * argument, as text.  Returns the non-null values of the first column as C strings.
  */
 extern List *catalog_query(const char *sql, const char *argument);
-
-/* Returns the database's locale settings in a form that can be compared. */
-extern char *catalog_locale(void);
 
 #endif /* PAXOSKV_STORE_CATALOG_SYSTEM_CATALOGS_H */

@@ -50,10 +50,8 @@ static struct
 	uint64 bytes;  /* of their keys and values */
 	HTAB *seen;    /* NULL: it must be rebuilt */
 	HTAB *checked; /* of CheckedKey, or NULL; unlike "seen", it survives a rollback to a savepoint */
-	SubTransactionId first_call; /* of the earliest call outside an attempt that is not rolled back, if any */
-	bool in_attempt;
-	bool has_deleted_checked; /* the transaction itself has deleted a key that it has to check */
-	uint32 first; /* the first operation of the attempt, which sees no earlier ones; otherwise 0 */
+	SubTransactionId first_call; /* of the earliest call that is not rolled back, if any */
+	bool has_deleted_checked;    /* the transaction itself has deleted a key that it has to check */
 } joined;
 
 static void discard(HTAB **table)
@@ -64,8 +62,7 @@ static void discard(HTAB **table)
 
 bool deferred_writes_is_wanted(void)
 {
-	return joined.in_attempt ||
-		   (paxoskv_in_transaction == IN_TRANSACTION_JOIN && compat_in_transaction_block());
+	return paxoskv_in_transaction == IN_TRANSACTION_JOIN && compat_in_transaction_block();
 }
 
 static uint64 bytes_of(const struct operation *operation);
@@ -73,9 +70,7 @@ static uint64 bytes_of(const struct operation *operation);
 /* If all its calls were rolled back, a transaction commits like one that has made none, unless it is serializable. */
 static uint32 count_operations(void)
 {
-	return joined.in_attempt || joined.first_call != InvalidSubTransactionId || IsolationIsSerializable()
-			   ? joined.n
-			   : 0;
+	return joined.first_call != InvalidSubTransactionId || IsolationIsSerializable() ? joined.n : 0;
 }
 
 const struct operation *deferred_writes_operations(uint32 *n)
@@ -197,7 +192,7 @@ static void see_anew(void)
 		.keysize = sizeof(struct state_hash), .entrysize = sizeof(SeenKey), .hcxt = TopTransactionContext};
 
 	joined.seen = hash_create("keys of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	for (uint32 i = joined.first; i < joined.n; i++)
+	for (uint32 i = 0; i < joined.n; i++)
 		if (operation_type(&joined.operations[i])->writes)
 			see_write(i);
 }
@@ -240,7 +235,7 @@ List *deferred_writes_in_range(const struct key_range *range)
 {
 	List *writes = NIL;
 
-	for (uint32 i = joined.first; i < joined.n; i++)
+	for (uint32 i = 0; i < joined.n; i++)
 	{
 		const struct operation *operation = &joined.operations[i];
 		SeenKey *seen;
@@ -380,7 +375,7 @@ bool deferred_writes_have_deleted_checked(void)
 
 void deferred_writes_supersede(const struct operation *put, const List *checks, uint64 revision)
 {
-	uint32 kept = joined.first;
+	uint32 kept = 0;
 	ListCell *cell;
 
 	if (IsolationUsesXactSnapshot() && deferred_writes_is_wanted())
@@ -499,7 +494,7 @@ ClientResult deferred_writes_add(const struct operation *operations, uint32 n_op
 	if (request_id_length > 0)
 		refuse("a write with a request ID",
 			   "Omit the request ID. COMMIT reports the outcome of the transaction.");
-	if (!joined.in_attempt && joined.first_call == InvalidSubTransactionId)
+	if (joined.first_call == InvalidSubTransactionId)
 		joined.first_call = GetCurrentSubTransactionId();
 	if (joined.seen == NULL)
 		see_anew();

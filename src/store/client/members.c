@@ -78,15 +78,14 @@ void client_copy_members(MembersView *view)
 }
 
 /* A removed node can stay listed long after its server is gone (C10). */
-static uint32 find_member_without(uint32 version, uint64 features)
+static uint32 find_member_without(uint32 version)
 {
 	const MembersView *view = &paxos_shared->members.view;
 	uint32 node_id = 0;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	for (uint32 i = 0; i < view->config.n_members && node_id == 0; i++)
-		if ((version_in_features(view->servers[i].features) < version ||
-			 (view->servers[i].features & features) != features) &&
+		if (version_in_features(view->servers[i].features) < version &&
 			(!view->config.members[i].leaving || view->servers[i].live))
 			node_id = view->config.members[i].node_id;
 	LWLockRelease(paxos_shared->status_lock);
@@ -137,13 +136,13 @@ void client_read_members(MembersView *view)
 	wait_for_view(view);
 }
 
-uint32 client_member_without(uint32 version, uint64 features)
+uint32 client_member_without(uint32 version)
 {
-	if (find_member_without(version, features) == 0)
+	if (find_member_without(version) == 0)
 		return 0;
 	/* That can be a second old, and the node may just have come back. */
 	client_look_at_members(palloc(sizeof(MembersView)));
-	return find_member_without(version, features);
+	return find_member_without(version);
 }
 
 /* ---------------------------------------------------------------- what can't be */

@@ -28,8 +28,8 @@ extern void client_copy_members(MembersView *view);
 extern bool client_read_declared_on_standby(const struct paxos_id *cluster_id, struct declared_set *declared);
 /* Sleeps until the consensus worker updates its view of the members, or until the deadline. */
 extern void client_sleep_on_members(uint64 deadline);
-/* X7: returns a member that is not known to have at least this version and all of these features, or 0. */
-extern uint32 client_member_without(uint32 version, uint64 features);
+/* X7: returns a member that is not known to have at least this version, or 0. */
+extern uint32 client_member_without(uint32 version);
 
 /* The cluster as this node sees it.  A cluster of one that has not formed is formed; 55000 where this node is in none. */
 extern void client_look_at_members(MembersView *view);

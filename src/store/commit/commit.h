@@ -1,8 +1,8 @@
 /*
  * commit.h - COMMIT of a transaction block that has deferred writes of keys.
  */
-#ifndef PAXOSKV_MULTIWRITER_OPTIMISTIC_COMMIT_H
-#define PAXOSKV_MULTIWRITER_OPTIMISTIC_COMMIT_H
+#ifndef PAXOSKV_STORE_COMMIT_COMMIT_H
+#define PAXOSKV_STORE_COMMIT_COMMIT_H
 
 #include "postgres.h"
 
@@ -27,4 +27,4 @@ extern bool commit_is_running(void);
 /* Raises the 40001 of a COMMIT whose command had no effect. */
 pg_noreturn extern void commit_refuse_conflict(void);
 
-#endif /* PAXOSKV_MULTIWRITER_OPTIMISTIC_COMMIT_H */
+#endif /* PAXOSKV_STORE_COMMIT_COMMIT_H */

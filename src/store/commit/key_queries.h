@@ -1,8 +1,8 @@
 /*
  * key_queries.h - SERIALIZABLE isolation for plain queries on keys (W25).
  */
-#ifndef PAXOSKV_MULTIWRITER_OPTIMISTIC_KEY_QUERIES_H
-#define PAXOSKV_MULTIWRITER_OPTIMISTIC_KEY_QUERIES_H
+#ifndef PAXOSKV_STORE_COMMIT_KEY_QUERIES_H
+#define PAXOSKV_STORE_COMMIT_KEY_QUERIES_H
 
 #include "postgres.h"
 
@@ -11,4 +11,4 @@ extern void key_queries_check_command(bool has_queried);
 /* For a transaction that has queried keys, and commits without a command.  Raises 40001. */
 extern void key_queries_check_local(void);
 
-#endif /* PAXOSKV_MULTIWRITER_OPTIMISTIC_KEY_QUERIES_H */
+#endif /* PAXOSKV_STORE_COMMIT_KEY_QUERIES_H */

@@ -1,8 +1,8 @@
 /*
  * local_effects.h - finds the effects of a transaction that the origin's rollback would lose (W9).
  */
-#ifndef PAXOSKV_MULTIWRITER_OPTIMISTIC_LOCAL_EFFECTS_H
-#define PAXOSKV_MULTIWRITER_OPTIMISTIC_LOCAL_EFFECTS_H
+#ifndef PAXOSKV_STORE_COMMIT_LOCAL_EFFECTS_H
+#define PAXOSKV_STORE_COMMIT_LOCAL_EFFECTS_H
 
 #include "postgres.h"
 
@@ -61,4 +61,4 @@ extern void session_set_settings(const SessionSettings *settings);
 /* Counts calls of SET and set_config(), because scanning all settings after every statement is too slow. */
 extern uint64 session_sets;
 
-#endif /* PAXOSKV_MULTIWRITER_OPTIMISTIC_LOCAL_EFFECTS_H */
+#endif /* PAXOSKV_STORE_COMMIT_LOCAL_EFFECTS_H */

@@ -1,8 +1,8 @@
 /*
  * serializable.h - SERIALIZABLE isolation across keys and local tables (W25).
  */
-#ifndef PAXOSKV_MULTIWRITER_OPTIMISTIC_SERIALIZABLE_H
-#define PAXOSKV_MULTIWRITER_OPTIMISTIC_SERIALIZABLE_H
+#ifndef PAXOSKV_STORE_COMMIT_SERIALIZABLE_H
+#define PAXOSKV_STORE_COMMIT_SERIALIZABLE_H
 
 #include "postgres.h"
 
@@ -25,4 +25,4 @@ extern void serializable_before_submit(void);
 /* Called by hooks.c. */
 extern void serializable_xact_event(XactEvent event);
 
-#endif /* PAXOSKV_MULTIWRITER_OPTIMISTIC_SERIALIZABLE_H */
+#endif /* PAXOSKV_STORE_COMMIT_SERIALIZABLE_H */

@@ -9,8 +9,8 @@
  * A record is useless once its transaction has ended.  The session's next such commit deletes it, or else the
  * resolver does.
  */
-#ifndef PAXOSKV_MULTIWRITER_OPTIMISTIC_TWO_PHASE_H
-#define PAXOSKV_MULTIWRITER_OPTIMISTIC_TWO_PHASE_H
+#ifndef PAXOSKV_STORE_COMMIT_TWO_PHASE_H
+#define PAXOSKV_STORE_COMMIT_TWO_PHASE_H
 
 #include "postgres.h"
 
@@ -41,4 +41,4 @@ extern void prepared_release(const char *name);
 /* Returns true if another session holds the name.  Otherwise this session holds it from now on. */
 extern bool prepared_is_held(const char *name);
 
-#endif /* PAXOSKV_MULTIWRITER_OPTIMISTIC_TWO_PHASE_H */
+#endif /* PAXOSKV_STORE_COMMIT_TWO_PHASE_H */

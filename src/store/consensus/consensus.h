@@ -392,9 +392,9 @@ extern uint64 database_applied(ConsensusWorker *consensus);
 extern bool database_begins_log(ConsensusWorker *consensus);
 /* D3: what the apply worker says of the database must fit the log; goes dormant where it does not. */
 extern void database_check(ConsensusWorker *consensus);
-/* Rows of another cluster than the one that is to be joined may be the only copy: dormant, if there are any. */
 /* Stays dormant if apply has found that this version must leave the database alone. */
 extern void database_check_version(ConsensusWorker *consensus);
+/* Rows of another cluster than the one that is to be joined may be the only copy: dormant, if there are any. */
 extern void database_check_joined(ConsensusWorker *consensus);
 
 /* ---- consensus/formation_text.c */

@@ -42,7 +42,7 @@ static uint32 member_in_the_way(uint32 version)
 	if (shmem_cluster_version() >= version)
 		return 0;
 	client_look_at_members(palloc(sizeof(MembersView)));
-	return client_member_without(version, 0);
+	return client_member_without(version);
 }
 
 bool try_cluster_version(uint32 version)
