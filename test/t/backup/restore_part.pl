@@ -52,7 +52,7 @@ $plain->safe_psql('postgres', 'CREATE ROLE keeper LOGIN; ALTER TABLE restored_ke
 like(restore('--prefix', 'a/', '--into', $plain->connstr('postgres') . ' user=keeper'), qr/^0 /, "the table's owner needs no privilege to create tables");
 my $writer = IPC::Run::start([ 'psql', '-X', $plain->connstr('postgres'), '-c', 'LOCK restored_keys IN ROW EXCLUSIVE MODE; SELECT pg_sleep(600)' ], '&>', '/dev/null');
 $plain->poll_query_until('postgres', q{SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'});
-like(restore('--prefix', 'a/', '--dry-run', '--into', $plain->connstr('postgres')), qr/^0 /, 'a dry run does not wait for writers');
+like(restore('--prefix', 'a/', '--dry-run', '--into', $plain->connstr('postgres') . ' user=keeper'), qr/^0 /, 'a dry run does not wait for writers');
 $writer->signal('INT');
 $writer->finish;
 
