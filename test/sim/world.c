@@ -246,7 +246,7 @@ void world_enter_phase(struct world *w, enum phase phase)
 }
 
 /*
- * Leaders work towards what is declared when all is healed, too: that phase is counted from their last step.  
+ * Leaders work towards what is declared when all is healed, too: that phase is counted from their last step.
  */
 static void end_phase(struct world *w)
 {
