@@ -1,9 +1,11 @@
-# A node whose log has no space waits with loading another node's rows, and keeps its promises meanwhile (A6).
+# A node whose log has no space waits with loading another node's rows, and keeps its promises meanwhile (A6).  A node whose
+# database has no room for them does not begin.
 
 use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Health;
 use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes;
@@ -44,4 +46,20 @@ $cluster->fault(3);
 my ($answer) = $cluster->answers_of($client);
 is($answer->{state}, '00000', 'with space again the rows are loaded');
 $cluster->wait_until_equal;
+
+# The database's own files count as room, so the new rows have to be larger than those.
+my $left_at = $cluster->status(3, 'last_slot');
+$cluster->stop(3);
+$cluster->query(1, "SELECT paxos_put('k' || k, string_agg(md5(k || ' ' || i), '')) FROM generate_series(1, 30) AS k, generate_series(1, 16000) AS i GROUP BY k");
+$cluster->wait_for("node $_ to trim its log", sub { $cluster->query($_, 'SELECT paxos_trim()') > $left_at + 1 }) for 1, 2;
+$cluster->fault(3, 'free 1000000');
+$cluster->expect(3, 'snapshot');
+$cluster->expect(3, 'failed_snapshot', like => qr/not enough disk space/);
+$cluster->start(3);
+comes_to_report($cluster, 1, 'degraded 3 node .* cannot load a snapshot', 'a node whose database has no room loads no snapshot');
+ok($cluster->node(3)->log_contains(qr/not enough disk space for the copy.*It needs about 1\d MB/s), '... and says how much it needs');
+$cluster->fault(3);
+comes_to_be_healthy($cluster, 1);
+is($cluster->agreeing(1), 3, '... and it then has the rows');
+
 done_testing();
