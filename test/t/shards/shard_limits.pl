@@ -57,4 +57,20 @@ for my $case ([ prepared => 'x' ], [ decided => 'decided' ])
 	is(answer($values), "${kept}65000 ${kept}65001 ${kept}0", "the workers settle such a transaction once it is $step");
 }
 
+# The home is the shard of the smallest key.  A prepare returns the other shard's values, and the decision those of the home.
+$store->query('a', "SELECT paxos_put(p || ' large ' || i, repeat('x', 1000000)) FROM unnest('{c,x}'::text[]) AS p, generate_series(1, 68) AS i");
+
+sub read_and_put
+{
+	my ($prefix) = @_;
+	return answer(qq{SELECT paxos_txn('[]', jsonb_agg(jsonb_build_object('op', 'get', 'key', '$prefix large ' || i))
+		|| '{"op": "put", "key": "a", "value": "large"}', '[]') IS NULL FROM generate_series(1, 68) AS i});
+}
+my $too_much = qr/54000: .* too much data\nDETAIL:  In shard/;
+like(read_and_put('x'), qr/$too_much "b", .* exceed 64 MB/, 'the limit on the values that a write reads');
+is(answer("SELECT paxos_get('a')"), 1, '... refuses it before it takes effect');
+like(answer("SELECT count(*) FROM paxos_get_many(ARRAY(SELECT 'c large ' || generate_series(1, 68)) || '{z}')"),
+	qr/$too_much "a"/, 'the limit on those that a read finds in its home');
+like(read_and_put('c'), qr/40003: .*CONSTRAINT NAME:  result_size/s, 'within one shard, the error names the limit by which other shards recognize it');
+
 done_testing();
