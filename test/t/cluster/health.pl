@@ -83,6 +83,24 @@ ctl_says(1, 'degraded', 'paxosctl goes on to a node that serves');
 $release->();
 recovers();
 
+$cluster->query(3, 'CREATE TABLE cut (id int PRIMARY KEY) WITH (fillfactor = 10); INSERT INTO cut SELECT generate_series(1, 100)');
+my $file = $cluster->node(3)->data_dir . '/' . $cluster->query(3, "SELECT pg_relation_filepath('cut')");
+$cluster->stop(3);
+truncate $file, 8192 or die "could not truncate $file: $!";
+$cluster->start(3);
+my $lookup = 'SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT ctid FROM cut WHERE id = 100';
+$cluster->wait_for('the error', sub { $cluster->try(3, $lookup)->{state} eq 'XX001' });
+reports('degraded 3 data_disk .* corrupt pages.*paxos_resync', 'a truncated file');
+$cluster->node(3)->wait_for_log(qr/storage is failing: .*read only 0/);
+$cluster->query(3, 'INSERT INTO cut SELECT generate_series(101, 400)');
+$cluster->stop(3);
+$cluster->start(3);
+# The prober tries once a second, and would now find the block.
+$cluster->query(3, 'SELECT paxos_sync(), pg_sleep(3)');
+like(health_of($cluster, 1), qr/\|3\|data_disk\|.*corrupt pages/, '... is not repaired by growing again, nor by a restart');
+$cluster->query(3, 'DROP TABLE cut');
+comes_to_be_healthy($cluster, 1, '... but by dropping its table');
+
 $cluster->new_server(4);
 comes_to_report($cluster, 4, 'unavailable 4 service .*joining', 'a server that has not joined');
 is((PaxosKV::Ctl->new($cluster, @$_)->run('health'))[0], 1, "paxosctl does not hide it among hosts @$_") for [ 4, 1 ], [ 1, 4 ];

@@ -83,6 +83,9 @@ for my $id (1, 2)
 	is(join('', map { $cluster->try($id, "SET ROLE pg_monitor; $_")->{err} } @queries), '', "... which work on node $id");
 }
 
+$cluster->change("SELECT paxos_backup_report('2022-06-01')");
+is($cluster->query(2, 'SET ROLE pg_monitor; SELECT backup_at::date FROM paxoskv.last_backup'), '2022-06-01', 'a standby knows the time of a reported backup');
+
 # ---------------------------------------------------------------- standbys
 
 $cluster->query(3, 'SELECT pg_wal_replay_pause()');
@@ -114,6 +117,17 @@ comes_to_report($cluster, 2, '\Adegraded 3 configuration .*listen_addresses.*(\n
 configure(3, 'RESET listen_addresses');
 $cluster->stop(3);
 $cluster->start(3);
+comes_to_be_healthy($cluster, 2);
+
+configure(3, "SET paxoskv.relay_roles = 'app, other'");
+comes_to_report($cluster, 2, 'degraded 3 relay_roles .* differs between node 3 and the primary', 'different relay roles');
+configure($_, "SET paxoskv.relay_roles = 'other,app'") for 1, 2;
+comes_to_be_healthy($cluster, 2, '... whose order does not matter');
+configure($_, 'RESET paxoskv.relay_roles') for $cluster->ids;
+
+$cluster->suspend_worker(1, 'lease keeper');
+comes_to_report($cluster, 2, 'degraded 1 workers .* stuck', 'a stuck worker');
+$cluster->resume(1);
 comes_to_be_healthy($cluster, 2);
 
 my $replica = 'SELECT state, zone FROM paxoskv.nodes WHERE node_id = 3';
