@@ -67,4 +67,25 @@ moves_away('a write error', 'write EIO /base/', 'INSERT INTO t VALUES (1)', qr/^
 moves_away('a read that hangs', "read hold $path", $count, qr/^1000$/);
 moves_away('a flush of the WAL that hangs', 'sync hold pg_wal', 'INSERT INTO t VALUES (1)', qr/^INSERT 0 1$/);
 
+subtest 'a fault on all nodes' => sub {
+	my ($primary, @standbys) = ($cluster->settle, $cluster->standbys);
+	my $term = term();
+	# The primary comes last, so it has no healthy successor at any time.
+	for my $id (@standbys, $primary)
+	{
+		my $node = $cluster->node($id);
+		unlink $node->data_dir . '/pgsql_tmp_paxoskv_handover';
+		$cluster->fault($id, "read EIO $path");
+		$cluster->wait_for("node $id to confirm its fault", sub { $cluster->try($id, $count); -e $node->data_dir . '/pgsql_tmp_paxoskv_fault' });
+		comes_to_report($cluster, $primary, "\\w+ $id data_disk .*I/O errors", "is reported for node $id");
+	}
+	is($cluster->try($primary, 'SELECT pg_sleep(3); INSERT INTO t VALUES (1)')->{err}, '', 'the primary goes on serving');
+	is(term(), $term, '... in the same term');
+	$cluster->fault($_) for @standbys;
+	my $next = $cluster->primary(not => $primary);
+	is(ask($cluster->wire($next), $count), 1000, '... until the others are repaired, and one of them takes over');
+	$cluster->fault($primary);
+	comes_to_be_healthy($cluster, $next, 'the cluster is healthy once all are');
+};
+
 done_testing();
