@@ -1,7 +1,7 @@
 // Draws the cluster: nodes on a ring, grouped by zone, and the links between them.
 
 import { svg } from "./dom.js";
-import { bytes, count, plural, visible } from "./format.js";
+import { bytes, plural, visible } from "./format.js";
 
 /**
  * @import { Cluster, Member, Transfer } from "./cluster.js"
