@@ -64,9 +64,9 @@ for my $engine (@engines)
 subtest 'a cluster of keys with a damaged index' => sub {
 	my $cluster = PaxosKV::Cluster->new(install_path => $released);
 	$cluster->put(3, 'k0', 'first');
-	my $index = $cluster->node(3)->data_dir . '/' . $cluster->query(3, "CHECKPOINT; SELECT pg_relation_filepath('paxoskv.kv_pkey')");
+	my @indexes = split ' ', $cluster->query(3, "SELECT pg_relation_filepath(indexrelid) FROM pg_index WHERE indrelid = 'paxoskv.kv'::regclass");
 	$cluster->stop(3);
-	PaxosKV::Node::overwrite($index, 0, 'x' x 8192);
+	PaxosKV::Node::overwrite($cluster->node(3)->data_dir . "/$_", 0, 'x' x 8192) for @indexes;
 	$cluster->expect(3, 'stall snapshot');
 	$cluster->restart_with(undef, 3);
 	$cluster->wait_for('the repair', sub { $cluster->try(3, 'SELECT paxos_resync()')->{ok} });
