@@ -67,7 +67,7 @@ subtest 'a cluster of keys with a damaged index' => sub {
 	my @indexes = split ' ', $cluster->query(3, "SELECT pg_relation_filepath(indexrelid) FROM pg_index WHERE indrelid = 'paxoskv.kv'::regclass");
 	$cluster->stop(3);
 	PaxosKV::Node::overwrite($cluster->node(3)->data_dir . "/$_", 0, 'x' x 8192) for @indexes;
-	$cluster->expect(3, 'stall snapshot');
+	$cluster->expect(3, 'snapshot failed_snapshot');
 	$cluster->restart_with(undef, 3);
 	$cluster->wait_for('the repair', sub { $cluster->try(3, 'SELECT paxos_resync()')->{ok} });
 	is($cluster->get(3, 'k0'), 'first', 'the check for an engine does not prevent a repair');
