@@ -29,7 +29,7 @@ sub fill
 	my ($cluster, $engine) = @_;
 	if ($engine eq 'multi_writer')
 	{
-		$cluster->query($_, q{CREATE ROLE app LOGIN PASSWORD 'secret'}) for $cluster->ids;
+		$cluster->query($_, q{CREATE ROLE app LOGIN PASSWORD 'secret'}) for $cluster->up_ids;
 		$cluster->query(1, "SELECT paxos_define('CREATE TABLE orders $columns')");
 	}
 	else
