@@ -432,7 +432,6 @@ pageTest(
 			Cluster: "monitor",
 			Keys: "reader",
 			"Locks and leases": "monitor",
-			Tables: "monitor",
 			Log: "admin",
 		})) {
 			await page.show(view);

@@ -62,7 +62,7 @@ const owners = () =>
 	sql(`SELECT string_agg(concat(shard, moving_to), ' ' ORDER BY start_key NULLS FIRST) FROM paxoskv.ranges
 		WHERE partition = ${partition}`);
 const suspendAt = (step) =>
-	shards.b.sql(1, `ALTER SYSTEM SET paxoskv.shard_suspend_at = '${step}'`, "SELECT pg_reload_conf()");
+	shards.b.sql(1, `ALTER SYSTEM SET paxoskv.suspend_at = '${step}'`, "SELECT pg_reload_conf()");
 
 async function confirm(page, title, outcome) {
 	await page.press(title);

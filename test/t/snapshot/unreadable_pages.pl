@@ -98,7 +98,7 @@ is_whole('old', 'after paxos_resync()');
 is($cluster->query(3, q{SELECT indisvalid AND indisready AND indisreplident FROM pg_index WHERE indexrelid = 'paxoskv.kv_key'::regclass}), 't',
 	'the index is what it was');
 is($cluster->query(3, q{SELECT count(*) FROM pg_class AS c JOIN pg_depend AS d ON d.objid = c.oid JOIN pg_extension AS e ON e.oid = d.refobjid
-	WHERE extname = 'paxoskv' AND deptype = 'e' AND relkind = 'r'}), 13, '... and the tables are the extension\'s');
+	WHERE extname = 'paxoskv' AND deptype = 'e' AND relkind = 'r'}), 8, '... and the tables are the extension\'s');
 is($cluster->query(3, q{SELECT count(*) FROM pg_class WHERE relname LIKE 'pg_temp_%'}), 0, '... with nothing left beside them');
 is($cluster->try(3, q{DELETE FROM paxoskv.kv})->{state}, '42501', '... which nobody may change');
 
