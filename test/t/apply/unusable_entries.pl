@@ -158,8 +158,7 @@ my $refused = $cluster->wait_for('the node to refuse',
 	sub { my $put = $cluster->try($id, "SELECT paxos_put('first', 'no')"); $put->{state} eq '55000' && $put->{err} =~ /Apply cannot start/ ? $put : undef });
 like($refused->{err}, qr/DETAIL:  Apply cannot start: relation "paxoskv\.requests" does not exist/,
 	'without one of its tables a node refuses its clients, with the reason');
-wait_for_log($offset, qr/paxoskv apply could not read its tables .*\n.*HINT:  If the library was updated, run ALTER EXTENSION/,
-	'... and its log says what to do');
+wait_for_log($offset, qr/paxoskv apply could not read its tables .*"paxoskv\.requests" does not exist/, '... and so does its log');
 my $apply = $cluster->worker_pid($id, 'apply');
 $cluster->put($other, 'first', 'meanwhile');
 is($cluster->worker_pid($id, 'apply'), $apply, '... nothing restarts in a circle');
