@@ -70,13 +70,7 @@ function nodeRow(cluster, member) {
 		cluster.may("paxos_remove_node") && button("Remove", () => removeNode(id), { "aria-label": `Remove node ${id}` }),
 	];
 	return {
-		cells: [
-			h("b", {}, `Node ${id}`),
-			badge(member.role, member.tone),
-			visible(row.zone ?? "–"),
-			...details,
-			actions,
-		],
+		cells: [h("b", {}, `Node ${id}`), badge(member.role, member.tone), visible(row.zone ?? "–"), ...details, actions],
 	};
 }
 
