@@ -143,6 +143,21 @@ bool physical_is_current(const struct control *control)
 								 physical_board->life);
 }
 
+bool physical_is_witness(void)
+{
+	return paxoskv_physical && paxoskv_witness;
+}
+
+struct wal_position physical_stored_position(void)
+{
+	struct wal_position stored;
+
+	SpinLockAcquire(&physical_board->receiver.mutex);
+	stored = physical_board->receiver.stored;
+	SpinLockRelease(&physical_board->receiver.mutex);
+	return stored;
+}
+
 /* The round polls too, so this needs no lock. */
 void physical_wake_round(void)
 {

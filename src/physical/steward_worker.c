@@ -148,8 +148,7 @@ static void describe_standby(StewardWorker *worker)
 	worker->position = facts->position;
 	if (is_parked)
 		postmaster_note_replayed();
-	if ((is_parked || postmaster_hold() == HOLD_FOR_CLONE) && worker->steward.state != STEWARD_PROMOTING &&
-		worker->steward.state != STEWARD_CLONING)
+	if ((is_parked || postmaster_hold() == HOLD_FOR_CLONE) && worker->steward.state != STEWARD_PROMOTING)
 		take_stock(worker);
 	/* The operator's order takes effect now, and not at the next election, which may need this node's vote. */
 	if (worker->steward.state == STEWARD_FOLLOWING && access(REPLACE_SIGNAL_FILE, F_OK) == 0)
@@ -215,7 +214,7 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 					(RecoveryInProgress() ? storage_is_failing() : storage_demands_handover()),
 		.is_incomplete = copy_is_incomplete(),
 		.is_unchecked = copy_is_unchecked() && control->voters.size > 1,
-		.checksums = DataChecksumsEnabled() ? REPORT_HAS_CHECKSUMS : REPORT_LACKS_CHECKSUMS,
+		.flags = DataChecksumsEnabled() ? REPORT_HAS_CHECKSUMS : REPORT_LACKS_CHECKSUMS,
 		.is_stopping = worker->stopping_ms != 0,
 		.is_in_recovery = RecoveryInProgress(),
 		.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
@@ -427,6 +426,9 @@ static void act(StewardWorker *worker, enum steward_action action)
 			worker->stuck_ms = 0;
 			receiver_follow(worker->steward.term, worker->steward.stock.needed);
 			break;
+		case ACTION_STORE:
+		case ACTION_FETCH:
+			elog(FATAL, "this node cannot store or fetch WAL");
 		case ACTION_CLONE:
 			start_clone(worker);
 			break;

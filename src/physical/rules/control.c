@@ -85,18 +85,78 @@ uint64_t control_primary_lsn(const struct control *control)
 	return place >= 0 ? control->nodes[place].report.position.lsn : 0;
 }
 
+/* The places of the members whose last report, of whatever term, has any of these flags. */
+static uint32_t last_reported(const struct control *control, uint32_t flags)
+{
+	uint32_t places = 0;
+
+	for (uint32_t i = 0; i < control->config.n_members; i++)
+		places |= (uint32_t) ((control->nodes[i].report.flags & flags) != 0) << i;
+	return places;
+}
+
+uint32_t control_witnesses(const struct control *control)
+{
+	return last_reported(control, REPORT_IS_WITNESS);
+}
+
+/* A witness needs no WAL that the nodes with data do not need too. */
 uint64_t control_keep_lsn(const struct control *control)
 {
+	uint32_t witnesses = control_witnesses(control);
 	uint64_t oldest = control->archived_lsn;
 
 	for (uint32_t i = 0; i < control->config.n_members; i++)
 	{
-		uint64_t lsn = control->nodes[i].report.keep_lsn;
+		uint64_t lsn = (witnesses >> i & 1) == 0 ? control->nodes[i].report.keep_lsn : 0;
 
 		if (lsn != 0 && (oldest == 0 || lsn < oldest))
 			oldest = lsn;
 	}
 	return oldest;
+}
+
+static bool is_quorum(const struct control *control, uint32_t places)
+{
+	return voters_have_majority(control->voters, places) &&
+		   voters_have_majority(control->next_voters, places);
+}
+
+/* U19: a standby's keep_lsn is lowered to each fork, so unlike its position, it is always on the primary's history. */
+static uint64_t held_lsn(const struct control *control, uint32_t place)
+{
+	const struct control_report *report = &control->nodes[place].report;
+
+	if (report->system_id != control->system_id)
+		return 0;
+	return control_has_flag(control, (int) place, REPORT_RENEWS) ? report->position.lsn : report->keep_lsn;
+}
+
+uint64_t control_majority_lsn(const struct control *control, bool as_data)
+{
+	uint32_t excluded =
+		last_reported(control, REPORT_IS_DAMAGED | (as_data ? REPORT_STORES_WAL | REPORT_IS_INCOMPLETE : 0));
+	uint64_t highest = 0;
+
+	for (uint32_t i = 0; i < control->config.n_members; i++)
+	{
+		uint64_t lsn = held_lsn(control, i);
+		uint32_t places = 0;
+
+		for (uint32_t j = 0; j < control->config.n_members; j++)
+			places |= (uint32_t) (held_lsn(control, j) >= lsn) << j;
+		if (lsn > highest && is_quorum(control, places & ~excluded))
+			highest = lsn;
+	}
+	return highest;
+}
+
+bool control_lacks_room(const struct control *control, uint32_t live)
+{
+	uint32_t active = live & last_reported(control, REPORT_IS_READY | REPORT_RENEWS | REPORT_STORES_WAL);
+	uint32_t cramped = active & last_reported(control, REPORT_IS_OUT_OF_ROOM);
+
+	return cramped != 0 && !voters_have_majority(control->next_voters, active & ~cramped);
 }
 
 void control_init(struct control *control, const struct paxos_config *config)
@@ -165,6 +225,9 @@ static void take_report(struct control *control, int place, const struct control
 		node->floor = position_max(node->floor, report->position);
 	if (control_has_flag(control, place, REPORT_VOTES))
 		node->voted_term = control->term;
+	/* U50: a winner that relied on this vote would lack the WAL that the node goes on to fetch. */
+	if (control_has_flag(control, place, REPORT_FETCHES))
+		node->voted_term = 0;
 	if (control_has_flag(control, place, REPORT_RENEWS) && report->life == control->primary_life &&
 		control->config.members[place].node_id == control->primary_id)
 		renew(control, &command->renewal);
@@ -202,12 +265,6 @@ static uint32_t find_supporters(const struct control *control, int place)
 			!position_is_before(report->position, control->nodes[i].floor))
 			supporters |= 1u << i;
 	return (supporters >> place & 1) != 0 ? supporters : 0;
-}
-
-static bool is_quorum(const struct control *control, uint32_t places)
-{
-	return voters_have_majority(control->voters, places) &&
-		   voters_have_majority(control->next_voters, places);
 }
 
 /* Half of the voters have a node in common with any majority that has acknowledged a commit. */
@@ -285,6 +342,7 @@ static void depose(struct control *control, uint32_t node_id, const struct contr
 	control->term++;
 	control->former_id = control->primary_id;
 	control->former_shuts_down = (command->report.flags & REPORT_SHUTS_DOWN) != 0;
+	control->former_restarts = node_id == control->primary_id && !control->former_shuts_down;
 	control->primary_id = 0;
 	control->is_established = false;
 }

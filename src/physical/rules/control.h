@@ -70,9 +70,14 @@ enum report_flag
 	REPORT_SHUTS_DOWN = 1 << 7, /* U23: with the primary's own DEPOSE, a shutdown checkpoint will follow */
 	REPORT_IS_INCOMPLETE =
 		1 << 8, /* U47: it lacks a file, a page or a prepared transaction that another node has */
-	/* Only the health checks use these. */
+	/* Only the health checks use these two. */
 	REPORT_HAS_CHECKSUMS = 1 << 9,
-	REPORT_LACKS_CHECKSUMS = 1 << 10
+	REPORT_LACKS_CHECKSUMS = 1 << 10,
+	REPORT_IS_WITNESS = 1 << 11,    /* U48: it is never to have data */
+	REPORT_STORES_WAL = 1 << 12,    /* U48: its position is the end of its stored WAL, and not of its data */
+	REPORT_OFFERS_WAL = 1 << 13,    /* U50: its WAL ends at its position, and can be fetched */
+	REPORT_FETCHES = 1 << 14,       /* U50: it withdraws its vote, because its WAL is about to grow */
+	REPORT_IS_OUT_OF_ROOM = 1 << 15 /* U49: it can store only a little more WAL */
 };
 
 struct control_report
@@ -164,6 +169,7 @@ struct control
 	uint64_t primary_life;
 	uint32_t former_id;       /* the primary of the previous term */
 	bool former_shuts_down;   /* U23; it only delays votes, so it is not saved */
+	bool former_restarts;     /* U51; likewise */
 	struct wal_position fork; /* where the term's timeline begins */
 	bool is_established;      /* U10 */
 	bool is_pinned;           /* an administrator has chosen the primary, so preferences do not apply */
@@ -208,6 +214,15 @@ struct voter_set control_voters_of(const struct control *control, const struct p
 uint64_t control_primary_lsn(const struct control *control);
 /* U19: the oldest position that any member or the archive needs, or 0 if none has reported one. */
 uint64_t control_keep_lsn(const struct control *control);
+/* The places of the members whose last report is that of a witness. */
+uint32_t control_witnesses(const struct control *control);
+/*
+ * U48, U49: a majority of the voters has all of the primary's WAL before this position.  With "as_data", stored WAL does not count.  Returns 0
+ * if no such position is known.
+ */
+uint64_t control_majority_lsn(const struct control *control, bool as_data);
+/* U49: whether commits depend on a voter that has no room for them. */
+bool control_lacks_room(const struct control *control, uint32_t live);
 
 /* ---------------------------------------------------------------- formats (control_format.c) */
 

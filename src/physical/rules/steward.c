@@ -9,6 +9,8 @@
 #define VOTE_GRACE_MS 300
 /* How long a vacant term is left to the node that was asked to take it. */
 #define SUCCESSOR_GRACE_MS 1000
+/* U51: how long a candidate waits for the last WAL of a primary that has resigned in order to restart. */
+#define RESTART_GRACE_MS 1000
 /* Before it resigns or restarts, a primary gives its last commits and replies this long. */
 #define LINGER_MS 300
 /* See has_had_its_chance(). */
@@ -66,23 +68,54 @@ static bool has_unused_timeline(const struct wal_stock *stock, const struct cont
 	return !steward_is_foreign(stock, control) && stock->newest_timeline > stock->needed.timeline;
 }
 
-/* Whether the node is known to have had more WAL than it has replayed, and has not discarded that itself. */
-static bool had_more_wal(const struct wal_stock *stock, const struct steward_facts *facts)
+static struct wal_position end_of_data(const struct wal_stock *stock, const struct control *control)
 {
-	int place = control_place(facts->control, facts->node_id);
-	struct wal_position end =
-		steward_is_foreign(stock, facts->control) ? (struct wal_position){0} : stock->replayed;
-	struct wal_position had;
-
-	if (place < 0)
-		return false;
-	had = position_max(facts->control->nodes[place].floor, stock->acknowledged);
-	return position_is_before(end, had) && !position_equals(had, stock->excused);
+	return steward_is_foreign(stock, control) ? (struct wal_position){0} : stock->replayed;
 }
 
+static struct wal_position floor_of(const struct steward_facts *facts)
+{
+	int place = control_place(facts->control, facts->node_id);
+
+	return place >= 0 ? facts->control->nodes[place].floor : (struct wal_position){0};
+}
+
+/* The highest position that the node is known to have had. */
+static struct wal_position highest_known(const struct wal_stock *stock, const struct steward_facts *facts)
+{
+	return position_max(floor_of(facts), stock->acknowledged);
+}
+
+/* Whether the node is known to have had more WAL than it has replayed, and no discard or clone accounts for that. */
+static bool had_more_wal(const struct wal_stock *stock, const struct steward_facts *facts)
+{
+	struct wal_position had = highest_known(stock, facts);
+
+	return position_is_before(end_of_data(stock, facts->control), had) &&
+		   !position_equals(had, stock->excused);
+}
+
+/* U17: data that ends too early may have changes that its WAL does not show, so only a clone repairs it. */
+static bool is_data_short(const struct wal_stock *stock, const struct steward_facts *facts)
+{
+	return !has_unused_timeline(stock, facts->control) && had_more_wal(stock, facts);
+}
+
+/* U16: WAL that has been given up on purpose is covered by the floor. */
 bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts)
 {
-	return !has_unused_timeline(&steward->stock, facts->control) && had_more_wal(&steward->stock, facts);
+	const struct wal_stock *stock = &steward->stock;
+	struct wal_position had = highest_known(stock, facts);
+
+	return !has_unused_timeline(stock, facts->control) &&
+		   position_is_before(position_max(end_of_data(stock, facts->control), facts->stored), had) &&
+		   !(position_equals(had, stock->excused) && position_equals(had, floor_of(facts)));
+}
+
+struct wal_position steward_excuse(const struct steward *steward, const struct steward_facts *facts)
+{
+	return position_is_before(facts->stored, highest_known(facts->stock, facts)) ? facts->stock->excused
+																				 : facts->stored;
 }
 
 /* ---------------------------------------------------------------- conditions of a standby */
@@ -156,8 +189,14 @@ static bool is_elected(const struct turn *t)
 /* U15: a node that cannot follow the primary as it is has only this way back. */
 static bool needs_clone(const struct turn *t)
 {
-	return steward_is_foreign(&t->steward->stock, t->control) || steward_has_lost_wal(t->steward, t->facts) ||
-		   t->facts->verdict != VERDICT_NONE || t->facts->is_incomplete;
+	return steward_is_foreign(&t->steward->stock, t->control) ||
+		   is_data_short(&t->steward->stock, t->facts) || t->facts->verdict != VERDICT_NONE ||
+		   t->facts->is_incomplete;
+}
+
+static bool has_stored_more(const struct turn *t)
+{
+	return position_is_before(end_of_data(&t->steward->stock, t->control), t->facts->stored);
 }
 
 /* U16: the node's votes must go on covering the WAL that it is about to give up. */
@@ -165,7 +204,7 @@ static bool is_position_published(const struct turn *t)
 {
 	const struct wal_stock *stock = &t->steward->stock;
 
-	return steward_is_foreign(stock, t->control) ||
+	return steward_is_foreign(stock, t->control) || has_stored_more(t) ||
 		   position_equals(t->control->nodes[t->place].report.position, stock->replayed);
 }
 
@@ -185,12 +224,32 @@ static bool is_source_fit(const struct turn *t)
 			has_lasted(t, t->steward->term_ms, SOURCE_TIMEOUTS * (uint64_t) t->facts->timeout_ms));
 }
 
-static bool wants_clone(const struct turn *t)
+static bool may_give_up_data(const struct turn *t)
 {
 	const struct wal_stock *stock = &t->steward->stock;
 
-	return has_other_primary(t) && needs_clone(t) && is_position_published(t) && is_source_fit(t) &&
+	return has_other_primary(t) && needs_clone(t) && is_position_published(t) &&
 		   (stock->is_replaceable || !steward_is_foreign(stock, t->control));
+}
+
+static bool wants_clone(const struct turn *t)
+{
+	return may_give_up_data(t) && is_source_fit(t) && !t->facts->is_witness;
+}
+
+/* A node that clones would store the same WAL a second time, so it does that only if commits would otherwise have to wait for its clone. */
+static bool is_needed_for_commits(const struct turn *t)
+{
+	return (t->control->next_voters.places >> t->place & 1) != 0 &&
+		   !others_have_majority(t, REPORT_IS_READY | REPORT_RENEWS);
+}
+
+/* U48: new stored WAL has to begin where a majority has all that precedes it. */
+static bool should_store(const struct turn *t)
+{
+	return t->facts->can_store && is_parked(t) && may_give_up_data(t) && !has_term_changed(t) &&
+		   (t->facts->is_witness || (is_needed_for_commits(t) && !is_primary_incomplete(t))) &&
+		   (t->facts->stored.lsn != 0 || control_majority_lsn(t->control, false) != 0);
 }
 
 static bool should_clone(const struct turn *t)
@@ -221,11 +280,17 @@ static bool is_clone_done(const struct turn *t)
 	return t->facts->clone == JOB_DONE;
 }
 
+/* U52: the stored WAL must have stopped growing. */
+static bool may_install(const struct turn *t)
+{
+	return is_clone_done(t) && is_parked(t);
+}
+
 /* U40: whether a majority without this node is in the current term, and has all the WAL that this node has ever acknowledged. */
 static bool others_have_own_wal(const struct turn *t)
 {
 	const struct control *control = t->control;
-	struct wal_position had = position_max(control->nodes[t->place].floor, t->steward->stock.acknowledged);
+	struct wal_position had = highest_known(&t->steward->stock, t->facts);
 	uint32_t places = others_with(t, REPORT_IS_READY | REPORT_RENEWS);
 
 	for (int i = 0; i < (int) control->config.n_members; i++)
@@ -244,6 +309,63 @@ static bool should_discard(const struct turn *t)
 static bool is_clone_futile(const struct turn *t)
 {
 	return t->facts->clone == JOB_FAILED || has_term_changed(t);
+}
+
+/* ---------------------------------------------------------------- fetching (U50) */
+
+static bool is_data_usable(const struct turn *t)
+{
+	const struct wal_stock *stock = &t->steward->stock;
+
+	return !steward_is_foreign(stock, t->control) && !had_more_wal(stock, t->facts) && stock->is_consistent &&
+		   t->facts->has_log && !t->facts->is_incomplete;
+}
+
+/* Returns the place of the live member that offers the most WAL beyond this node's data, or -1.  It can be this node itself. */
+static int find_donor(const struct turn *t, uint32_t places)
+{
+	struct wal_position best = t->steward->stock.replayed;
+	int donor = -1;
+
+	for (int i = 0; i < (int) t->control->config.n_members; i++)
+	{
+		const struct control_report *report = &t->control->nodes[i].report;
+
+		if (((places & t->facts->live) >> i & 1) == 0 || (report->flags & REPORT_OFFERS_WAL) == 0 ||
+			!position_is_before(best, report->position))
+			continue;
+		best = report->position;
+		donor = i;
+	}
+	return donor;
+}
+
+static bool has_withdrawn(const struct turn *t)
+{
+	return control_has_flag(t->control, t->place, REPORT_FETCHES);
+}
+
+static bool is_election_over(const struct turn *t)
+{
+	return t->place < 0 || t->control->primary_id != 0 || has_term_changed(t);
+}
+
+/* A candidate that is ahead needs this node's vote, and will win at once unless it is unfit. */
+static bool should_fetch(const struct turn *t)
+{
+	return t->facts->can_store && !is_election_over(t) && !has_withdrawn(t) && is_data_usable(t) &&
+		   find_donor(t, ~t->steward->tried) >= 0 &&
+		   (find_donor(t, others_with(t, REPORT_IS_CANDIDATE)) < 0 ||
+			has_lasted(t, t->steward->term_ms, t->facts->timeout_ms / 2));
+}
+
+static bool is_fetch_over(const struct turn *t)
+{
+	uint32_t patience_ms = t->facts->timeout_ms / 2;
+
+	return is_parked(t) || is_election_over(t) ||
+		   (has_lasted(t, t->steward->entered_ms, patience_ms) &&
+			has_lasted(t, t->facts->received_ms, patience_ms));
 }
 
 /* ---------------------------------------------------------------- conditions of a primary */
@@ -311,7 +433,9 @@ static bool have_sessions_left(const struct turn *t)
 /* ---------------------------------------------------------------- the transitions */
 
 #define IN(state) (1u << STEWARD_##state)
-#define STANDBY (IN(STARTING) | IN(FENCING) | IN(FENCED) | IN(FOLLOWING) | IN(CLONING))
+#define IN_FETCH (IN(WITHDRAWING) | IN(FETCHING))
+#define WITHOUT_DATA (IN(STORING) | IN(CLONING))
+#define STANDBY (IN(STARTING) | IN(FENCING) | IN(FENCED) | IN_FETCH | IN(FOLLOWING) | WITHOUT_DATA)
 #define IN_OFFICE (IN(RECOUNTING) | IN(SERVING) | IN(DRAINING) | IN(RELEASING))
 
 static const struct transition
@@ -328,16 +452,23 @@ static const struct transition
 	{IN(FENCING), always, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FENCED), must_forget, STEWARD_RESTARTING, ACTION_FORGET},
 	{IN(FENCED), is_elected, STEWARD_PROMOTING, ACTION_PROMOTE},
+	{IN(FENCED), should_fetch, STEWARD_WITHDRAWING, ACTION_NONE},
 	{IN(FENCED), should_discard, STEWARD_RESTARTING, ACTION_DISCARD},
-	{IN(FENCED), should_clone, STEWARD_CLONING, ACTION_CLONE},
+	{IN(FENCED), should_store, STEWARD_STORING, ACTION_STORE},
 	{IN(FENCED), should_follow, STEWARD_FOLLOWING, ACTION_FOLLOW},
-	{IN(FOLLOWING), should_leave_term, STEWARD_FENCING, ACTION_FENCE},
+	{IN(WITHDRAWING), is_election_over, STEWARD_FENCED, ACTION_NONE},
+	{IN(WITHDRAWING), has_withdrawn, STEWARD_FETCHING, ACTION_FETCH},
+	{IN(FETCHING), is_fetch_over, STEWARD_FENCING, ACTION_FENCE},
+	{IN(FOLLOWING) | IN(STORING), should_leave_term, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FOLLOWING), is_incomplete, STEWARD_FENCING, ACTION_FENCE},
-	{IN(FOLLOWING), is_parked, STEWARD_FENCING, ACTION_FENCE},
+	{IN(FENCED) | IN(STORING), should_clone, STEWARD_CLONING, ACTION_CLONE},
+	{IN(FOLLOWING) | IN(STORING), is_parked, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FOLLOWING), should_reconnect, STEWARD_FENCING, ACTION_FENCE},
-	{IN(CLONING), is_primary_incomplete, STEWARD_FENCED, ACTION_STOP_CLONE},
-	{IN(CLONING), is_clone_done, STEWARD_RESTARTING, ACTION_INSTALL},
-	{IN(CLONING), is_clone_futile, STEWARD_FENCED, ACTION_STOP_CLONE},
+	{IN(CLONING), is_primary_incomplete, STEWARD_FENCING, ACTION_STOP_CLONE},
+	{IN(CLONING), may_install, STEWARD_RESTARTING, ACTION_INSTALL},
+	{IN(CLONING), is_clone_done, STEWARD_CLONING, ACTION_FENCE},
+	{IN(CLONING), is_clone_futile, STEWARD_FENCING, ACTION_STOP_CLONE},
+	{IN(CLONING), should_store, STEWARD_CLONING, ACTION_STORE},
 
 	{IN(PROMOTING), has_term_changed, STEWARD_RESTARTING, ACTION_RESTART},
 	{IN(PROMOTING), is_promoted, STEWARD_RECOUNTING, ACTION_RECOUNT},
@@ -367,8 +498,15 @@ static void enter(const struct turn *t, enum steward_state state)
 
 	if (state == STEWARD_FENCED && steward->state == STEWARD_FENCING)
 		steward->stock = *facts->stock;
-	else if (state == STEWARD_FOLLOWING)
+	else if (state == STEWARD_FOLLOWING || state == STEWARD_STORING)
 		steward->followed_term = steward->term;
+	else if (state == STEWARD_WITHDRAWING)
+	{
+		int donor = find_donor(t, ~steward->tried);
+
+		steward->donor_id = t->control->config.members[donor].node_id;
+		steward->tried |= 1u << donor;
+	}
 	else if (state == STEWARD_PROMOTING)
 	{
 		/* U3: nothing may have moved behind the fence since the node reported. */
@@ -381,7 +519,7 @@ static void enter(const struct turn *t, enum steward_state state)
 		steward->generation = t->control->generation;
 		steward->barrier_lsn = facts->flushed_lsn;
 	}
-	if (state == STEWARD_FENCED && steward->state == STEWARD_CLONING && facts->clone == JOB_FAILED)
+	if (steward->state == STEWARD_CLONING && facts->clone == JOB_FAILED)
 	{
 		steward->clone_pause_ms = 2 * steward->clone_pause_ms + CLONE_PAUSE_MIN_MS;
 		if (steward->clone_pause_ms > CLONE_PAUSE_MAX_MS)
@@ -414,7 +552,13 @@ static void watch_control(const struct turn *t, struct term_lease *lease)
 		steward->seen_term = control->term;
 		steward->term_ms = now_ms;
 		steward->clone_due_ms = steward->clone_pause_ms = 0;
+		steward->tried = 0;
 	}
+	/* U50: a donor that has failed is asked again only after the node has voted for a while. */
+	if (is_in(steward, IN_FETCH | IN(FENCING)))
+		steward->fetched_ms = now_ms;
+	else if (has_lasted(t, steward->fetched_ms, t->facts->timeout_ms))
+		steward->tried = 0;
 	if (!t->facts->has_quorum)
 		steward->no_quorum_ms = now_ms;
 	/* M2: the primary may have extended its lease by pulses that this node, not yet a member, did not have to echo. */
@@ -455,7 +599,7 @@ static void watch_stream(const struct turn *t)
 	const struct steward_facts *facts = t->facts;
 
 	if (steward->followed_term != t->control->term || facts->verdict != VERDICT_NONE ||
-		is_in(steward, IN(CLONING)) || (is_in(steward, IN(FENCED)) && needs_clone(t)) ||
+		(is_in(steward, IN(FENCED) | WITHOUT_DATA) && needs_clone(t) && !facts->is_witness) ||
 		(t->control->is_established && !position_is_before(facts->received, steward->primary_positions[0])))
 		steward->waiting_ms = facts->now_ms;
 	else if (facts->received_ms > steward->waiting_ms)
@@ -533,18 +677,26 @@ bool steward_has_joined_term(const struct steward *steward, const struct steward
 
 /* ---------------------------------------------------------------- commands */
 
+static void offer(struct control_report *report, uint64_t system_id, struct wal_position end)
+{
+	report->flags |= REPORT_OFFERS_WAL;
+	report->system_id = system_id;
+	report->position = end;
+}
+
 static void describe_fenced(const struct turn *t, struct control_command *command)
 {
 	const struct wal_stock *stock = &t->steward->stock;
 	struct control_report *report = &command->report;
 
-	if (steward_is_foreign(stock, t->control))
-		report->flags |= stock->is_replaceable ? REPORT_IS_REPLACEABLE : 0;
-	else
+	report->flags |= stock->is_replaceable ? REPORT_IS_REPLACEABLE : 0;
+	if (has_stored_more(t))
 	{
-		report->system_id = stock->system_id;
-		report->position = stock->replayed;
+		offer(report, t->control->system_id, t->facts->stored);
+		report->flags |= REPORT_STORES_WAL;
 	}
+	else if (!steward_is_foreign(stock, t->control))
+		offer(report, stock->system_id, stock->replayed);
 	/* A verdict means that the term has its primary, so a vote only tells the others that this node is not about to stream. */
 	if (has_unused_timeline(stock, t->control) && t->facts->verdict != VERDICT_TOO_OLD)
 		return;
@@ -555,9 +707,15 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 		return;
 	}
 	report->flags |= REPORT_VOTES;
-	if (is_in(t->steward, IN(FENCED)) && !steward_is_foreign(stock, t->control) && stock->is_consistent &&
-		t->facts->has_log && !t->facts->is_incomplete)
+	if (is_in(t->steward, IN(FENCED)) && is_data_usable(t) && !has_stored_more(t))
 		report->flags |= REPORT_IS_CANDIDATE;
+}
+
+/* U10: what steward_has_joined_term() is to a standby, but a witness has nothing to show. */
+static bool witnesses_term(const struct turn *t)
+{
+	return t->facts->is_witness && t->control->is_established && t->facts->is_streaming &&
+		   t->facts->stored.timeline == t->control->term;
 }
 
 static void describe(const struct turn *t, struct control_command *command)
@@ -566,16 +724,20 @@ static void describe(const struct turn *t, struct control_command *command)
 	const struct steward_facts *facts = t->facts;
 	struct control_report *report = &command->report;
 
-	report->flags = facts->checksums | (facts->is_incomplete ? REPORT_IS_INCOMPLETE : 0);
-	if (is_in(steward, IN(FENCED) | IN(CLONING)))
+	report->flags = facts->flags | (facts->is_incomplete ? REPORT_IS_INCOMPLETE : 0) |
+					(facts->is_witness ? REPORT_IS_WITNESS : 0) |
+					(is_in(steward, IN_FETCH) ? REPORT_FETCHES : 0);
+	if (is_in(steward, IN(FENCED) | WITHOUT_DATA))
 		describe_fenced(t, command);
-	else if (is_in(steward, IN(FOLLOWING) | IN(PROMOTING) | IN_OFFICE))
+	else if (is_in(steward, IN_FETCH | IN(FOLLOWING) | IN(PROMOTING) | IN_OFFICE))
 	{
 		report->system_id = steward->stock.system_id;
 		report->position = facts->position;
 	}
-	if (steward_has_joined_term(steward, facts) && is_in(steward, STANDBY) && !facts->is_unfit &&
-		!position_is_before(facts->position, steward->primary_positions[1]))
+	else if (facts->unreplayed.lsn != 0)
+		offer(report, t->control->system_id, facts->unreplayed);
+	if ((steward_has_joined_term(steward, facts) || witnesses_term(t)) && is_in(steward, STANDBY) &&
+		!facts->is_unfit && !position_is_before(report->position, steward->primary_positions[1]))
 		report->flags |= REPORT_IS_READY;
 	if (is_in(steward, STANDBY) && has_other_primary(t) && is_cut_off(t))
 		report->flags |= REPORT_IS_CUT_OFF;
@@ -594,7 +756,7 @@ static bool is_report_urgent(const struct turn *t, const struct control_command 
 	const struct control_node *node = &control->nodes[t->place];
 	uint32_t changes = command->report.flags ^ node->report.flags;
 
-	if (!sees_own_report(t) || (changes & REPORT_IS_INCOMPLETE) != 0)
+	if (!sees_own_report(t) || (changes & (REPORT_IS_INCOMPLETE | REPORT_IS_OUT_OF_ROOM)) != 0)
 		return true;
 	if ((command->report.flags & REPORT_RENEWS) != 0)
 		return command->renewal.generation == control->generation &&
@@ -654,13 +816,21 @@ static bool awaits_successor(const struct turn *t)
 		   (t->control->nodes[place].voted_term != t->control->term || control_can_win(t->control, place));
 }
 
+/* U51: its next life offers the WAL that no standby has received, without which it would have to clone. */
+static bool awaits_former(const struct turn *t)
+{
+	return t->control->former_restarts && !has_lasted(t, t->steward->term_ms, RESTART_GRACE_MS) &&
+		   control_has_report_of(t->control, control_place(t->control, t->control->former_id),
+								 t->control->primary_life);
+}
+
 static bool should_claim(const struct turn *t)
 {
 	uint32_t successor = t->control->transfer.successor;
 	uint64_t delay_ms = t->facts->is_unfit ? t->facts->timeout_ms : 0;
 
 	if (!is_in(t->steward, IN(FENCED)) || !sees_own_report(t) || t->facts->is_stopping ||
-		!control_can_win(t->control, t->place))
+		!control_can_win(t->control, t->place) || awaits_former(t))
 		return false;
 	/* U35: even a node that is unfit makes a better primary than one that the others cannot follow. */
 	if ((t->facts->inaccessible >> t->place & 1) != 0)
@@ -799,6 +969,8 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 	/* U19: a node that has neither won nor joined the term may have WAL beyond the fork, but its clone can need the WAL from the fork on. */
 	if (command->kind == CONTROL_CLAIM || steward_has_joined_term(steward, facts))
 		command->report.keep_lsn = facts->keep_lsn;
+	else if (witnesses_term(&t))
+		command->report.keep_lsn = facts->stored.lsn;
 	if (command->kind == CONTROL_REPORT)
 	{
 		term_begin_renewal(lease, facts->now_ms, facts->timeout_ms);

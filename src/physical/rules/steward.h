@@ -18,8 +18,11 @@ enum steward_state
 	STEWARD_STARTING, /* U1: it does not know yet whether its control state is current */
 	STEWARD_FENCING,  /* it waits for its WAL receiver to park */
 	STEWARD_FENCED,
+	STEWARD_WITHDRAWING, /* U50: it is fenced, and waits until its vote no longer counts */
+	STEWARD_FETCHING,
 	STEWARD_FOLLOWING,
-	STEWARD_CLONING, /* it is fenced, and a copy of the primary is being staged */
+	STEWARD_STORING, /* U48: it receives and acknowledges WAL, but does not replay it */
+	STEWARD_CLONING, /* a copy of the primary is being staged, while the node is either fenced or storing */
 	STEWARD_PROMOTING,
 	STEWARD_RECOUNTING, /* it waits for its WAL senders to exit, so that it can count other voters */
 	STEWARD_SERVING,
@@ -36,6 +39,8 @@ enum steward_action
 	ACTION_NONE,
 	ACTION_FENCE, /* stop the WAL receiver, and let nothing delay replay */
 	ACTION_FOLLOW, /* let the parked receiver connect once, with the stock's "needed" as this node's position */
+	ACTION_STORE, /* let the parked receiver store the primary's WAL until it is fenced */
+	ACTION_FETCH, /* let the parked receiver append the donor's WAL to that of the data, and have it replayed */
 	ACTION_CLONE,      /* begin to stage a copy of the primary */
 	ACTION_STOP_CLONE, /* give that up */
 	ACTION_PROMOTE,    /* end recovery, on the term's timeline */
@@ -47,9 +52,9 @@ enum steward_action
 	ACTION_ISOLATE,  /* admit only the successor's sender, and terminate the others */
 	ACTION_END_TERM, /* run no more statements */
 	/* The others restart the server. */
-	ACTION_FORGET,    /* delete the timelines after that of the stock's "needed" */
-	ACTION_INSTALL,   /* replace the data with the staged copy */
-	ACTION_DISCARD,   /* unless WAL was lost, save the floor as the stock's "excused"; then delete the data */
+	ACTION_FORGET, /* delete the timelines after that of the stock's "needed" */
+	ACTION_INSTALL, /* replace the data with the staged copy, after saving steward_excuse() as the stock's "excused" */
+	ACTION_DISCARD,   /* unless WAL was lost, save the floor as that; then delete the data */
 	ACTION_DISOWN,    /* treat the data as foreign and replaceable from now on */
 	ACTION_HAND_OVER, /* in fast mode, which sends the standbys all WAL and lets the archiver finish */
 	ACTION_RESTART    /* in immediate mode */
@@ -62,7 +67,7 @@ struct wal_stock
 	struct wal_position replayed;
 	struct wal_position needed; /* the data files may have changes up to here; at least "replayed" (U8) */
 	struct wal_position acknowledged; /* the last position that this server is known to have acknowledged */
-	struct wal_position excused;      /* its floor when its last discard began */
+	struct wal_position excused;      /* the WAL that its last discard or clone has left its data without */
 	uint32_t newest_timeline;         /* of its history files */
 	bool is_consistent;
 	bool is_replaceable;
@@ -99,7 +104,9 @@ struct steward_facts
 	bool is_unfit;      /* its disk is full or failing */
 	bool is_incomplete; /* U47: it lacks something that another node has; it is then unfit too */
 	bool is_unchecked;  /* U46: it has not compared its data since it was started or cloned */
-	uint32_t checksums; /* the flag to report */
+	uint32_t flags;     /* to report: about its checksums and its room */
+	bool is_witness;    /* U48: its stock is then foreign and replaceable */
+	bool can_store;     /* X7: all members can store and fetch WAL, and this one has a receiver to do it */
 	bool is_stopping;
 	bool is_in_recovery;
 	/* On a standby, the last replayed record.  On a primary, a flushed one. */
@@ -108,8 +115,12 @@ struct steward_facts
 
 	/* As a standby */
 	const struct wal_stock *stock; /* NULL unless the receiver is parked, and has no permission to connect */
-	enum stream_verdict verdict;   /* of the primary of control->term */
-	bool is_streaming;
+	/* U48: the end of its stored WAL, or 0.  Unless the receiver is parked, this can be an earlier record. */
+	struct wal_position stored;
+	/* U51: the end of its WAL, if it has been the primary and has yet to replay that; or 0 */
+	struct wal_position unreplayed;
+	enum stream_verdict verdict; /* of the primary of control->term */
+	bool is_streaming;           /* also while it stores the stream */
 	struct wal_position received;
 	uint64_t received_ms; /* when WAL last arrived; now, while it is being written or replayed */
 	enum job_state clone;
@@ -151,6 +162,9 @@ struct steward
 	uint64_t waiting_ms; /* since when WAL has been overdue */
 	uint64_t clone_due_ms;
 	uint64_t clone_pause_ms;
+	uint32_t donor_id;   /* U50: of the current or last fetch */
+	uint32_t tried;      /* the places of the donors that it has asked lately */
+	uint64_t fetched_ms; /* when the last fetch ended */
 
 	/* As the primary */
 	uint64_t promotion_ms; /* when that began, and later when it ended */
@@ -178,6 +192,8 @@ bool steward_command(struct steward *steward, struct term_lease *lease, const st
 bool steward_is_foreign(const struct wal_stock *stock, const struct control *control);
 /* U17: whether the node lacks WAL that it once had, and that it has not discarded. */
 bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts);
+/* U52: what the stock's "excused" has to be once the clone is installed.  The node must have noted it as acknowledged too. */
+struct wal_position steward_excuse(const struct steward *steward, const struct steward_facts *facts);
 /* Whether the live voters other than this node are a majority. */
 bool steward_is_dispensable(const struct control *control, uint32_t live, uint32_t node_id);
 /* U10, U13, U22: whether this node knows the fate of all commits of earlier terms, so that it may show its data. */

@@ -68,6 +68,7 @@ int paxoskv_primary_timeout = 2000;
 int paxoskv_max_replay_backlog = 10000;
 int paxoskv_clone_max_rate = 0;
 char *paxoskv_clone_stanza = "";
+bool paxoskv_witness = false;
 double paxoskv_fail_rate = 0;
 double paxoskv_drop_rate = 0;
 int paxoskv_delay = 0;
@@ -395,6 +396,8 @@ static void define_physical_settings(void)
 {
 	define_bool(PGC_POSTMASTER, "paxoskv.physical", "Replicates the whole server through its WAL.",
 				&paxoskv_physical, false);
+	define_bool(PGC_POSTMASTER, "paxoskv.witness", "Makes this node store WAL without a copy of the data.",
+				&paxoskv_witness, false);
 	define_string_at(PGC_SIGHUP, "paxoskv.relay_roles", "Lists the roles whose sessions run on the primary.",
 					 &paxoskv_relay_roles, "", GUC_LIST_INPUT, check_relay_roles);
 	DefineCustomBoolVariable("paxoskv.relay", "Allows this session to be relayed to the primary.", NULL,

@@ -28,6 +28,7 @@ typedef enum InTransaction
 
 /* Fixed while the server runs. */
 extern bool paxoskv_physical;
+extern bool paxoskv_witness;
 extern int paxoskv_node_id;
 extern char *paxoskv_peers;
 extern char *paxoskv_listen;

@@ -4,8 +4,8 @@
 #include "sim.h"
 
 static const char *const state_names[STEWARD_STATES] = {
-	"starting", "fencing",  "fenced",    "following", "cloning", "promoting", "recounting",
-	"serving",  "draining", "releasing", "resigned",  "deposed", "restarting"};
+	"starting",  "fencing",    "fenced",  "withdrawing", "fetching",  "following", "storing", "cloning",
+	"promoting", "recounting", "serving", "draining",    "releasing", "resigned",  "deposed", "restarting"};
 
 void server_describe(const struct node *node)
 {
@@ -186,6 +186,8 @@ static void perform(struct node *node, enum steward_action action, const struct 
 	{
 		case ACTION_NONE:
 		case ACTION_END_TERM:
+		case ACTION_STORE:
+		case ACTION_FETCH:
 			break;
 		case ACTION_FENCE:
 			server->is_fencing = true;
