@@ -356,6 +356,9 @@ void board_adjust_plan(struct plan_view *view)
 		if (place < 0 || server->node_id == folded.primary_id)
 			continue;
 		server->may_return = may_return(place);
+		server->is_witness = (control_witnesses(&folded) >> place & 1) != 0;
+		server->lacks_data = server->is_witness || folded.nodes[place].report.system_id != folded.system_id ||
+							 (folded.nodes[place].report.flags & REPORT_STORES_WAL) != 0;
 		ready |= (uint32) control_has_flag(&folded, place, REPORT_IS_READY) << place;
 		server->caught_up &= (ready >> place & 1) != 0;
 		if (folded.nodes[place].report.system_id != folded.system_id)

@@ -51,6 +51,8 @@ static const char *find_obstacle(const struct control *control, uint32 live, uin
 
 	if (place < 0)
 		return "It is not a member of the cluster.";
+	if ((control_witnesses(control) >> place & 1) != 0)
+		return "It is a witness, which has no data.";
 	if (((control->voters.places & control->next_voters.places) >> place & 1) == 0 ||
 		control->config.members[place].learner)
 		return "It is not a voting member.";

@@ -1,5 +1,5 @@
 /*
- * test_sites.c - preferences, replicas, zones and the write quorum, as the planner handles them (G8 to G13).
+ * test_sites.c - preferences, replicas, zones and the write quorum, as the planner handles them (G8 to G14).
  */
 #include "libs/command/placement.h"
 #include "libs/command/preference.h"
@@ -220,6 +220,45 @@ static void test_zones(void)
 	is_text(step(), "1x 2 3x 4 5 led by 2", "both are replaced in one step");
 }
 
+/* ---------------------------------------------------------------- witnesses */
+
+static void begin_with_witness(void)
+{
+	begin(3);
+	view.patient = false;
+	view.servers[2].lacks_data = true;
+}
+
+static void test_witnesses(void)
+{
+	begin_with_witness();
+	strcpy(declare(2, false)->force, "lost");
+	is_text(step(), "nothing", "one of two data nodes cannot leave a witness behind, even by force");
+	ok(plan_wait(&view, 2) == WAIT_DATA, "which is reported");
+	declare(3, false);
+	is_text(step(), "1 2x 3x led by 1", "but both can go at once");
+
+	begin_with_witness();
+	declare(4, true);
+	server(4, 4)->lacks_data = true;
+	step();
+	is_text(step(), "nothing", "a second witness gets no vote");
+	declare(5, true);
+	server(5, 5);
+	step();
+	is_text(step(), "1 2 3 4 5 led by 1", "until there is a third data node");
+
+	begin_with_witness();
+	view.servers[1].live = false;
+	declare(2, false);
+	declare(4, true);
+	server(4, 4)->caught_up = false;
+	step();
+	is_text(step(), "nothing", "a lost data node stays while its replacement copies");
+	view.servers[3].caught_up = true;
+	is_text(step(), "1 2x 3 4 led by 1", "and then goes in the same step");
+}
+
 /* ---------------------------------------------------------------- preferences */
 
 static struct preference preference;
@@ -330,6 +369,7 @@ int main(void)
 	test_replicas();
 	test_write_quorum();
 	test_zones();
+	test_witnesses();
 	test_preference();
 	test_override();
 	return done();

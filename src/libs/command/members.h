@@ -135,6 +135,8 @@ struct plan_server
 	bool caught_up;   /* its log and its table are nearly the leader's */
 	bool may_return;  /* G4: it may only be restarting, if it is not live or not caught up */
 	bool empty;       /* J1: it calls, and belongs to no cluster yet */
+	bool is_witness;  /* in physical mode: it stores only WAL */
+	bool lacks_data;  /* likewise: it is not known to have the cluster's data */
 	uint64_t applied; /* the last slot that it has reported as applied; 0: none */
 	uint64_t features;
 	char address[PAXOS_ADDRESS_MAX + 1]; /* where it says that others reach it; "": it does not say */
@@ -169,6 +171,7 @@ enum plan_wait
 	WAIT_COPY,     /* it gets the rows */
 	WAIT_OTHERS,   /* G4: others are to vote first */
 	WAIT_MAJORITY, /* G5: too few would be left that answer */
+	WAIT_DATA,     /* G14: the voters with data would be no majority */
 	WAIT_ZONES,    /* G11: alone, this change would make the cluster depend on one zone */
 	WAIT_PRIMARY,  /* M34: the primary has to hand over first */
 	WAIT_ROOM      /* there are as many members as there can be */

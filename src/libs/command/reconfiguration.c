@@ -174,6 +174,20 @@ static bool stays_available(const struct plan_view *view, const struct paxos_con
 	return n_good(view, next) >= quorums_of(next).write && (left >= 0 || left >= slack(view, view->config));
 }
 
+/* G14: every majority of the voters must include one that can become the primary.  Not even force overrides this. */
+static bool has_data_majority(const struct plan_view *view, const struct paxos_config *next)
+{
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < next->n_members; i++)
+	{
+		const struct plan_server *server = plan_server_of(view, &next->members[i]);
+
+		n += is_voter(&next->members[i]) && (server == NULL || !server->lacks_data);
+	}
+	return n >= quorum_majority(n_voters(next));
+}
+
 static bool weakens_zones(const struct plan_view *view, const struct paxos_config *next)
 {
 	struct placement now;
@@ -497,7 +511,7 @@ static bool is_forced(const struct plan_view *view, const struct paxos_config *n
 
 static bool is_acceptable(const struct plan_view *view, const struct paxos_config *next)
 {
-	if (view->outdated)
+	if (view->outdated || !has_data_majority(view, next))
 		return false;
 	if (is_forced(view, next))
 		return true;
@@ -697,6 +711,8 @@ static enum plan_wait wait_for_vote(const struct plan_view *view, int place)
 	next.members[place].learner = !next.members[place].learner;
 	if (!stays_available(view, &next))
 		return WAIT_MAJORITY;
+	if (!has_data_majority(view, &next))
+		return WAIT_DATA;
 	if (awaits_primary(view, &view->config->members[place]))
 		return WAIT_PRIMARY;
 	return weakens_zones(view, &next) ? WAIT_ZONES : WAIT_OTHERS;

@@ -237,6 +237,49 @@ void members_check_quorum(const MembersChange *change, const MembersView *view)
 		refuse_without_quorum(change, view, n_voters, n_live, absent.data);
 }
 
+static bool will_vote(const MembersChange *change, const MembersView *view, uint32 node_id)
+{
+	const struct declared_node *node = declared_find(&change->declared, node_id);
+
+	return (node != NULL ? node->wanted : declared_wanted(&view->declared, &view->config, node_id)) &&
+		   !(change->altered == node_id ? change->demotes : is_replica(view, node_id));
+}
+
+/* G14: a server counts as a data node until it has joined, and reported that it is a witness. */
+void members_check_layout(const MembersChange *change, const MembersView *view)
+{
+	List *ids = NIL;
+	ListCell *cell;
+	int n_data = 0;
+	int n_witnesses = 0;
+
+	for (uint32 i = 0; i < view->config.n_members; i++)
+		ids = lappend_oid(ids, view->config.members[i].node_id);
+	for (uint32 i = 0; i < view->declared.n; i++)
+		ids = list_append_unique_oid(ids, view->declared.nodes[i].node_id);
+	for (uint32 i = 0; i < change->declared.n; i++)
+		ids = list_append_unique_oid(ids, change->declared.nodes[i].node_id);
+	foreach (cell, ids)
+	{
+		const struct declared_node *node = declared_find(&change->declared, lfirst_oid(cell));
+		const struct plan_server *server = &view->servers[foreach_current_index(cell)];
+		bool is_witness = foreach_current_index(cell) < (int) view->config.n_members && server->is_witness &&
+						  (node == NULL || !paxos_id_equal(&node->not_store, &server->store_id));
+
+		*(is_witness ? &n_witnesses : &n_data) += will_vote(change, view, lfirst_oid(cell));
+	}
+	if (n_witnesses > 0 && n_data <= n_witnesses)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the voters with data must outnumber the witnesses"),
+			 errdetail("Only %d of %d voters would have data. Nothing was changed.", n_data,
+					   n_data + n_witnesses),
+			 errhint(
+				 "Add a data node, or remove a witness. paxos_set_nodes() makes several changes at once.")));
+	list_free(ids);
+}
+
 /* ---------------------------------------------------------------- declaring */
 
 static struct operation declare_node(const struct paxos_id *cluster_id, const struct declared_node *node)
@@ -453,6 +496,8 @@ void members_wait_for_change(const MembersChange *change, uint64 slot, MembersVi
 		waits = describe_wait(change, view, &before, &wait);
 		if (is_gone(change, view) || (view->declared_slot >= slot && view->settled && !waits))
 			break;
+		if (waits && wait.wait == WAIT_DATA)
+			members_check_layout(change, view);
 		if (waits && view->declared_slot >= slot)
 			say_reason(&wait, begun_ms, said);
 		admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
@@ -578,6 +623,7 @@ uint64 client_change_members(const MembersChange *change, MembersView *view, con
 			declared_options(&view->declared, change->declared.nodes[i].node_id)->node_id != 0)
 			members_forget_removed(view, change->declared.nodes[i].node_id);
 	members_check_quorum(change, view);
+	members_check_layout(change, view);
 	if (view->declared.n > DECLARED_MAX / 2) /* while the view is fresh */
 		forget_gone(view);
 	check_servers(change, view);

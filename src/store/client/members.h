@@ -50,6 +50,8 @@ extern struct operation members_option_row(const MembersView *view, const struct
 										   enum node_option option);
 /* G5: raises 55000 if too few reachable voters would remain. */
 extern void members_check_quorum(const MembersChange *change, const MembersView *view);
+/* G14: raises 55000 if the voters with data would be no majority. */
+extern void members_check_layout(const MembersChange *change, const MembersView *view);
 /* Deletes what is still declared of a node that has been removed, so that its ID starts afresh.  Updates the view. */
 extern void members_forget_removed(MembersView *view, uint32 node_id);
 /* Waits until what was declared in that slot has been carried out, and returns the view of that moment. */

@@ -8,6 +8,7 @@
 
 #include "store/client/sites.h"
 #include "libs/command/placement.h"
+#include "store/shared/shmem.h"
 
 /* ---------------------------------------------------------------- checks */
 
@@ -111,10 +112,20 @@ static bool was_applied(const char *request_id, uint32 length)
 	return length > 0 && client_outcome(request_id, length, &slot) == CLIENT_APPLIED;
 }
 
-static void prepare_alteration(const MembersChange *change, MembersView *view, uint32 node_id)
+static void prepare_alteration(const MembersChange *change, MembersView *view,
+							   const struct node_options *options)
 {
+	uint32 node_id = options->node_id;
+
 	members_forget_removed(view, node_id);
 	check_room(view, node_id);
+	if (options->preference > 0 && shmem_is_witness(node_id))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u cannot be preferred as the primary", node_id),
+						errdetail("It is a witness. Nothing was changed."),
+						errhint("Set the preference of a data node.")));
+	if (change->altered != 0)
+		members_check_layout(change, view);
 	if (!change->demotes)
 		return;
 	check_voter_remains(view, node_id);
@@ -133,7 +144,7 @@ uint64 client_alter_node(const NodeAlteration *alteration, const char *request_i
 	change->demotes = alteration->options.replica;
 	client_read_members(view);
 	if (!was_applied(request_id, request_id_length))
-		prepare_alteration(change, view, node_id);
+		prepare_alteration(change, view, &alteration->options);
 	for (enum node_option option = 0; option < NODE_OPTIONS; option++)
 		if (alteration->sets[option])
 			operations[n++] = members_option_row(view, &alteration->options, option);

@@ -58,7 +58,7 @@ PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
 #define SETTING_NAME "^[a-z_][a-z0-9_]*([.][a-z_][a-z0-9_]*)*$"
 /* These identify a node, name its files, or decide how it can be reached. */
 #define NODE_SETTINGS                                                                                        \
-	"^(paxoskv[.](node_id|peers|join|listen|sql_address|physical|cluster_name|database|tls.*)|"              \
+	"^(paxoskv[.](node_id|peers|join|listen|sql_address|physical|witness|cluster_name|database|tls.*)|"      \
 	"[^.]*(file|_dir|_directory)|paxoskv[.].*(_file|_directory)|include.*|port|listen_addresses|"            \
 	"unix_socket_.*|ssl.*|io_method|db_user_namespace|(dynamic_)?shared_memory_type|"                        \
 	"cluster_name|primary_.*|"                                                                               \
@@ -207,6 +207,7 @@ static int ask_members(Member members[PAXOS_MAX_MEMBERS])
 	ConditionVariableCancelSleep();
 	for (Member *member = members; member < members + n; member++)
 	{
+		member->is_checking &= !shmem_is_witness(member->node_id);
 		make_valid(member->report.refusal);
 		make_valid(member->report.problem);
 		make_valid(member->report.overridden);
@@ -248,7 +249,7 @@ pg_noreturn static void refuse_concurrent_change(void)
 /*
  * CF2: returns NULL if no member objects.  A change must not depend on the standbys' verdicts, because it may be undoing one that has broken their
  * streams.  But a restart has no second check, and reaches every node that answers.  One that awaits its promotion cannot give a verdict,
- * and only a restart repairs it.  Its files were checked by the run that has left it in that state.
+ * and only a restart repairs it.  Its files were checked by the run that has left it in that state.  A witness cannot read the proposal at all.
  */
 static const char *find_objection(uint64 proposal, bool is_restart)
 {
@@ -258,7 +259,8 @@ static const char *find_objection(uint64 proposal, bool is_restart)
 	for (const Member *member = members; member < members + n; member++)
 	{
 		bool has_checked = member->answers && member->report.checked == proposal;
-		bool must_check = is_restart && member->answers && !configuration_awaits_promotion(&member->report);
+		bool must_check = is_restart && member->answers && !configuration_awaits_promotion(&member->report) &&
+						  !shmem_is_witness(member->node_id);
 
 		if (member->answers && member->report.checked > proposal)
 			refuse_concurrent_change();

@@ -338,6 +338,10 @@ static void describe_wait(const struct plan_view *view, bool listens, MemberWait
 					 view->config->write_quorum != 0 ? "an election quorum" : "a majority",
 					 absent[0] != '\0' ? ": " : "", absent);
 			break;
+		case WAIT_DATA:
+			strlcpy(wait->text, "more voters with data, which must outnumber the witnesses",
+					sizeof(wait->text));
+			break;
 		case WAIT_ZONES:
 			strlcpy(wait->text, "other changes, without which the cluster would depend on one zone",
 					sizeof(wait->text));

@@ -83,7 +83,7 @@ void shared_configuration_heard(const struct configuration_report *report)
 static bool has_tables(const ConfigurationBoard *board)
 {
 	if (RecoveryInProgress())
-		return HotStandbyActive() &&
+		return HotStandbyActive() && !shmem_is_witness((uint32) paxoskv_node_id) &&
 			   (board->version != 0 ||
 				(pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_STREAMS) != 0);
 	return paxos_shared->report.database == DATABASE_READY &&

@@ -474,6 +474,19 @@ bool shmem_too_many_fatal_exits(char *why, size_t size)
 	return oldest != 0 && !TimestampDifferenceExceeds(oldest, GetCurrentTimestamp(), 10 * 60 * 1000);
 }
 
+bool shmem_is_witness(uint32 node_id)
+{
+	const MembersView *view = &paxos_shared->members.view;
+	bool is_witness = false;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+		is_witness |= view->servers[i].node_id == node_id && view->servers[i].is_witness &&
+					  !view->config.members[i].leaving;
+	LWLockRelease(paxos_shared->status_lock);
+	return is_witness;
+}
+
 void shmem_raise_cluster_version(uint32 version)
 {
 	uint32 known = shmem_cluster_version();

@@ -336,6 +336,9 @@ static inline uint32 shmem_cluster_version(void)
 	return pg_atomic_read_u32(&paxos_shared->policy.cluster_version);
 }
 
+/* Whether that member of a cluster in physical mode is a witness.  The answer can be a second old. */
+extern bool shmem_is_witness(uint32 node_id);
+
 /* X7: fails if this node is older than that, because it must not act on any further command. */
 extern void shmem_raise_cluster_version(uint32 version);
 
