@@ -88,6 +88,32 @@ COMMENT ON COLUMN paxoskv.dumped_definitions.inputs IS 'as in paxoskv.ddl_histor
 COMMENT ON FUNCTION @extschema@.paxos_backup_report(timestamptz) IS 'always fails; lets the dumps of earlier versions load';
 COMMENT ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) IS 'always fails; lets the dumps of earlier versions load';
 
+-- ---------------------------------------------------------------- witnesses
+
+-- The view is replaced in place, because users' views may depend on it.
+ALTER FUNCTION paxoskv.read_stat_physical() RENAME TO read_old_stat_physical;
+
+CREATE FUNCTION paxoskv.read_stat_physical()
+RETURNS TABLE (node_id integer, state text, is_successor boolean, lag_bytes bigint, retained_bytes bigint, retention_limit_bytes bigint,
+	archiving_fails boolean, replay_error text, sql_address text, is_witness boolean)
+AS 'MODULE_PATHNAME', 'paxoskv_read_stat_physical'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
+
+CREATE OR REPLACE VIEW paxoskv.stat_physical AS
+SELECT m.node_id, m.state, m.is_successor, m.lag_bytes, m.retained_bytes, m.retention_limit_bytes, c.cloned_bytes, c.clone_total_bytes,
+	m.archiving_fails, m.replay_error, m.sql_address, m.is_witness
+FROM paxoskv.read_stat_physical() AS m, LATERAL (
+	SELECT pg_catalog.max(b.backup_streamed) AS cloned_bytes, pg_catalog.max(b.backup_total) AS clone_total_bytes
+	FROM pg_catalog.pg_stat_progress_basebackup AS b, pg_catalog.pg_stat_get_activity(b.pid) AS a
+	WHERE a.application_name OPERATOR(pg_catalog.=) pg_catalog.concat('paxoskv node ', m.node_id)) AS c;
+
+COMMENT ON FUNCTION paxoskv.read_stat_physical() IS 'the rows of paxoskv.stat_physical';
+COMMENT ON COLUMN paxoskv.stat_physical.is_witness IS 'whether it stores only WAL; also known while it is down';
+
+DROP FUNCTION paxoskv.read_old_stat_physical();
+REVOKE ALL ON FUNCTION paxoskv.read_stat_physical() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION paxoskv.read_stat_physical() TO pg_monitor;
+
 -- ---------------------------------------------------------------- other changes
 
 COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node is the primary of physical mode, and accepts writes';
@@ -102,7 +128,7 @@ COMMENT ON FUNCTION @extschema@.paxos_sync(text) IS
 COMMENT ON FUNCTION @extschema@.paxos_wait(bigint) IS
 	'waits until local reads on this node see the given revision, and returns the slot reached';
 COMMENT ON COLUMN paxoskv.stat_physical.state IS
-	'primary, streaming, catching_up, waiting, cloning, foreign_data, lost_wal or down';
+	'primary, streaming, witness, catching_up, waiting, cloning, foreign_data, lost_wal or down';
 COMMENT ON COLUMN paxoskv.stat_physical.retained_bytes IS 'WAL that it may still need, which each node retains within its limit';
 
 CREATE OR REPLACE FUNCTION @extschema@.paxos_keep_history(

@@ -1477,13 +1477,13 @@ GRANT SELECT ON paxoskv.stat_health TO pg_monitor;
 
 CREATE FUNCTION paxoskv.read_stat_physical()
 RETURNS TABLE (node_id integer, state text, is_successor boolean, lag_bytes bigint, retained_bytes bigint, retention_limit_bytes bigint,
-	archiving_fails boolean, replay_error text, sql_address text)
+	archiving_fails boolean, replay_error text, sql_address text, is_witness boolean)
 AS 'MODULE_PATHNAME', 'paxoskv_read_stat_physical'
 LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
 
 CREATE VIEW paxoskv.stat_physical AS
 SELECT m.node_id, m.state, m.is_successor, m.lag_bytes, m.retained_bytes, m.retention_limit_bytes, c.cloned_bytes, c.clone_total_bytes,
-	m.archiving_fails, m.replay_error, m.sql_address
+	m.archiving_fails, m.replay_error, m.sql_address, m.is_witness
 FROM paxoskv.read_stat_physical() AS m, LATERAL (
 	SELECT pg_catalog.max(b.backup_streamed) AS cloned_bytes, pg_catalog.max(b.backup_total) AS clone_total_bytes
 	FROM pg_catalog.pg_stat_progress_basebackup AS b, pg_catalog.pg_stat_get_activity(b.pid) AS a
@@ -1493,7 +1493,7 @@ COMMENT ON FUNCTION paxoskv.read_stat_physical() IS 'the rows of paxoskv.stat_ph
 COMMENT ON VIEW paxoskv.stat_physical IS 'in physical mode, what each member does, as last reported to this node';
 COMMENT ON COLUMN paxoskv.stat_physical.node_id IS 'node ID of the member';
 COMMENT ON COLUMN paxoskv.stat_physical.state IS
-	'primary, streaming, catching_up, waiting, cloning, foreign_data, lost_wal or down';
+	'primary, streaming, witness, catching_up, waiting, cloning, foreign_data, lost_wal or down';
 COMMENT ON COLUMN paxoskv.stat_physical.is_successor IS 'whether it could take over from the primary';
 COMMENT ON COLUMN paxoskv.stat_physical.lag_bytes IS 'WAL that it has not replayed; 0 while it is less than half a second behind';
 COMMENT ON COLUMN paxoskv.stat_physical.retained_bytes IS 'WAL that it may still need, which each node retains within its limit';
@@ -1503,6 +1503,7 @@ COMMENT ON COLUMN paxoskv.stat_physical.clone_total_bytes IS 'estimated size of 
 COMMENT ON COLUMN paxoskv.stat_physical.archiving_fails IS 'whether it is the primary, and fails to archive its WAL';
 COMMENT ON COLUMN paxoskv.stat_physical.replay_error IS 'why it does not stream';
 COMMENT ON COLUMN paxoskv.stat_physical.sql_address IS 'address at which it accepts SQL connections';
+COMMENT ON COLUMN paxoskv.stat_physical.is_witness IS 'whether it stores only WAL; also known while it is down';
 
 REVOKE ALL ON FUNCTION paxoskv.read_stat_physical() FROM PUBLIC;
 REVOKE ALL ON paxoskv.stat_physical FROM PUBLIC;

@@ -75,18 +75,13 @@ static void check_service(Checker *checker)
 			   (HealthProblem){UNAVAILABLE, status->node_id, checker->check, problem, remedy});
 }
 
-static bool streams(const NodeEvidence *node)
-{
-	return node->wal.state == MEMBER_STREAMING || node->wal.state == MEMBER_CATCHING_UP;
-}
-
 /* In physical mode, a commit needs the WAL of its voters. */
 static bool stores_writes(const Evidence *evidence, const NodeEvidence *node)
 {
 	if (!node->answers || (node->vitals & CANNOT_VOTE) != 0)
 		return false;
 	return !paxoskv_physical || is_failing_over(evidence) || node->id == evidence->view.primary_id ||
-		   streams(node);
+		   node->wal.acknowledges;
 }
 
 /* G13: the node that is lost may be the leader, so the rest must be an election quorum, which is never the smaller one. */
@@ -181,7 +176,8 @@ static void check_member(Checker *checker)
 	else if (strcmp(node->status->state, "copying") == 0 && !paxoskv_physical)
 		report(checker, DEGRADED, psprintf("Node %u is still copying the data.", node->id),
 			   "Wait for it; see paxoskv.snapshot_progress on that node.");
-	else if (strcmp(node->status->state, "copying") == 0 && node->wal.state == MEMBER_STREAMING)
+	else if (strcmp(node->status->state, "copying") == 0 &&
+			 (node->wal.state == MEMBER_STREAMING || node->wal.state == MEMBER_WITNESS))
 		report(checker, DEGRADED, psprintf("Node %u does not vote yet.", node->id),
 			   "Wait for it; see paxoskv.changes on the primary.");
 }
@@ -277,10 +273,10 @@ static void check_certificates(Checker *checker)
 		check_expiry(checker, details->ssl_ends_at, "a certificate in ssl_cert_file");
 }
 
-/* A replica never becomes the primary, and may differ on purpose. */
+/* A replica or a witness never becomes the primary, and may differ on purpose. */
 static bool has_configuration(const NodeEvidence *node)
 {
-	return node != NULL && node->configuration != NULL && node->status->voter;
+	return node != NULL && node->configuration != NULL && node->status->voter && !node->wal.is_witness;
 }
 
 /*
@@ -435,6 +431,8 @@ static const char *physical_obstacle(const NodeEvidence *node)
 	bool awaits_election = node->wal.state == MEMBER_WAITING &&
 						   evidence_recall(primary_read_latest_view().primary_id).wal.state != MEMBER_PRIMARY;
 
+	if (node->wal.is_witness)
+		return "It is a witness, which has no data.";
 	if (!node->wal.votes)
 		return "It is not a voting member, or is about to lose its vote.";
 	if (node->wal.state == MEMBER_DOWN)
@@ -507,11 +505,13 @@ static void check_logins(Checker *checker)
 
 /* ---------------------------------------------------------------- the table */
 
+/* From the second on, each is narrower than the one before it. */
 typedef enum Scope
 {
 	ONCE,
 	EACH_MEMBER,
-	EACH_LIVE_MEMBER
+	EACH_LIVE_MEMBER,
+	EACH_LIVE_DATA_NODE
 } Scope;
 
 /* Each includes those before it. */
@@ -534,20 +534,22 @@ static const struct
 	{"node", check_member, EACH_MEMBER, ALWAYS},
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"standby", check_standby, EACH_LIVE_MEMBER, WITH_TERM},
-	{"copy", check_copy, EACH_LIVE_MEMBER, WITH_TERM},
+	{"copy", check_copy, EACH_LIVE_DATA_NODE, WITH_TERM},
 	{"login", check_logins, ONCE, ALWAYS},
 	{"failover", check_failover_time, ONCE, WITH_TERM},
-	{"archiving", check_archiving, EACH_LIVE_MEMBER, WITH_TERM},
+	{"archiving", check_archiving, EACH_LIVE_DATA_NODE, WITH_TERM},
+	{"witness", check_witness_disk, EACH_LIVE_MEMBER, WITH_TERM},
+	{"witness", check_layout, ONCE, WITH_TERM},
 	{"retained_wal", check_retained_wal, EACH_MEMBER, WITH_TERM},
 	{"slots", check_slots, EACH_LIVE_MEMBER, WITH_TERM},
-	{"release", check_release, EACH_LIVE_MEMBER, WITH_TERM},
+	{"release", check_release, EACH_LIVE_DATA_NODE, WITH_TERM},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},
 	{"expiry", check_expired_keys, ONCE, IF_CURRENT},
 	{"history", check_histories, ONCE, IF_CURRENT},
 	{"successor", check_successor, ONCE, WITH_TERM},
-	{"relay_roles", check_relay_roles, EACH_LIVE_MEMBER, WITH_TERM},
-	{"connections", check_room_for_sessions, EACH_LIVE_MEMBER, WITH_TERM},
+	{"relay_roles", check_relay_roles, EACH_LIVE_DATA_NODE, WITH_TERM},
+	{"connections", check_room_for_sessions, EACH_LIVE_DATA_NODE, WITH_TERM},
 	{"configuration", check_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_shared_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_restart, EACH_LIVE_MEMBER, IF_CURRENT},
@@ -569,7 +571,8 @@ Health health_of_cluster(void)
 		for (int k = 0; k < (checks[i].scope == ONCE ? 1 : evidence->n_nodes); k++)
 		{
 			checker.node = checks[i].scope == ONCE ? NULL : &evidence->nodes[k];
-			if (checks[i].scope != EACH_LIVE_MEMBER || evidence->nodes[k].answers)
+			if ((checks[i].scope < EACH_LIVE_MEMBER || evidence->nodes[k].answers) &&
+				(checks[i].scope < EACH_LIVE_DATA_NODE || !evidence->nodes[k].wal.is_witness))
 				checks[i].run(&checker);
 		}
 	}

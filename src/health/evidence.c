@@ -107,6 +107,7 @@ static bool read_answers(Evidence *evidence, MembersView *members, uint64 asked)
 			continue;
 		node = read_answer(status->node_id, asked, status->self ? &evidence->log_end : NULL);
 		node.status = status;
+		node.wal.is_witness = members->servers[place].is_witness;
 		is_complete &= node.answers || !status->connected || !members->servers[place].live;
 		evidence->nodes[evidence->n_nodes++] = node;
 	}

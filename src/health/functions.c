@@ -17,7 +17,7 @@
 
 #define HEALTH_COLUMNS 5
 #define SUCCESSOR_COLUMNS 3
-#define PHYSICAL_COLUMNS 9
+#define PHYSICAL_COLUMNS 10
 #define FAILOVER_COLUMNS 3
 #define PIN_COLUMNS 2
 
@@ -107,6 +107,7 @@ static void put_member(FunctionCallInfo fcinfo, uint32 node_id)
 	static const char *const states[] = {[MEMBER_DOWN] = "down",
 										 [MEMBER_PRIMARY] = "primary",
 										 [MEMBER_STREAMING] = "streaming",
+										 [MEMBER_WITNESS] = "witness",
 										 [MEMBER_CATCHING_UP] = "catching_up",
 										 [MEMBER_WAITING] = "waiting",
 										 [MEMBER_CLONING] = "cloning",
@@ -114,7 +115,8 @@ static void put_member(FunctionCallInfo fcinfo, uint32 node_id)
 										 [MEMBER_LOST_WAL] = "lost_wal"};
 	NodeEvidence node = evidence_recall(node_id);
 	MemberState state = node.wal.state;
-	bool keeps_up = state == MEMBER_PRIMARY || (state == MEMBER_STREAMING && node.details.replay_lag_ms == 0);
+	bool keeps_up = state == MEMBER_PRIMARY || ((state == MEMBER_STREAMING || state == MEMBER_WITNESS) &&
+												node.details.replay_lag_ms == 0);
 	RowBuilder row = row_begin(PHYSICAL_COLUMNS);
 
 	row_add_int32(&row, node_id);
@@ -127,6 +129,7 @@ static void put_member(FunctionCallInfo fcinfo, uint32 node_id)
 	row_add_bool(&row, state == MEMBER_PRIMARY && (node.vitals & VITAL_ARCHIVING_FAILS) != 0);
 	row_add_text_or_null(&row, state != MEMBER_DOWN ? node.details.replay_error : "");
 	row_add_text_or_null(&row, node.wal.sql_address != NULL ? node.wal.sql_address : "");
+	row_add_bool(&row, node.wal.is_witness);
 	row_put(fcinfo, &row);
 }
 

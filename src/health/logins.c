@@ -13,7 +13,8 @@
 /* A node can get its vote before its vitals invite the test logins, which must not count as made meanwhile. */
 static bool is_about_to_accept(const NodeEvidence *node)
 {
-	return node->status->voter && !configuration_awaits_promotion(&node->details.configuration) &&
+	return node->status->voter && !node->wal.is_witness &&
+		   !configuration_awaits_promotion(&node->details.configuration) &&
 		   (node->vitals & (VITAL_STREAMS | VITAL_CATCHES_UP | VITAL_PROBES_LOGINS | VITAL_ACCEPTS_PROBES |
 							VITAL_STOPPING)) == (VITAL_STREAMS | VITAL_PROBES_LOGINS);
 }

@@ -1,6 +1,6 @@
 /*
- * physical_checks.c - the health checks of streaming, of the time of a failover, of the WAL that nodes archive and retain, and of
- * PostgreSQL's minor release.
+ * physical_checks.c - the health checks of streaming, of the time of a failover, of the WAL that nodes archive and retain, of
+ * witnesses, and of PostgreSQL's minor release.
  */
 #include "postgres.h"
 
@@ -9,6 +9,9 @@
 
 #include "physical/replay.h"
 #include "health/physical_checks.h"
+
+#define RELIEVE_WITNESS                                                                                      \
+	"Start or replace the data node that is away, enlarge the witness's disk, or set up WAL archiving."
 
 static const struct
 {
@@ -36,6 +39,7 @@ void check_standby(Checker *checker)
 		state != MEMBER_CLONING && state != MEMBER_FOREIGN_DATA ? node->details.replay_error : "";
 
 	if (node->id == checker->evidence->view.primary_id || state == MEMBER_PRIMARY ||
+		state == MEMBER_WITNESS || node->wal.is_out_of_room ||
 		(state == MEMBER_WAITING && is_failing_over(checker->evidence)))
 		return;
 	if (state != MEMBER_STREAMING)
@@ -111,13 +115,60 @@ static const char *pretty_duration(uint64 seconds)
 			   : psprintf(UINT64_FORMAT " days", seconds / SECS_PER_DAY);
 }
 
+static bool is_any_out_of_room(const Evidence *evidence)
+{
+	for (int i = 0; i < evidence->n_nodes; i++)
+		if (evidence->nodes[i].answers && evidence->nodes[i].wal.is_out_of_room)
+			return true;
+	return false;
+}
+
+/* U49 */
+void check_witness_disk(Checker *checker)
+{
+	const NodeEvidence *node = checker->node;
+
+	if (node->wal.is_out_of_room)
+		report(checker, DEGRADED,
+			   psprintf("Node %u has almost no room left for the WAL that it stores.", node->id),
+			   RELIEVE_WITNESS);
+	else if (node->wal.is_witness && node->details.archive_left_s != 0)
+		report(checker, DEGRADED,
+			   psprintf("Node %u, a witness, is keeping WAL that a data node lacks. At the current rate, its "
+						"disk is full in about %s.",
+						node->id, pretty_duration(node->details.archive_left_s)),
+			   RELIEVE_WITNESS);
+}
+
+/* G14 holds for membership changes, but a cluster can be formed with any servers. */
+void check_layout(Checker *checker)
+{
+	const Evidence *evidence = checker->evidence;
+	uint32 n = 0;
+
+	for (int i = 0; i < evidence->n_nodes; i++)
+		n += evidence->nodes[i].status->voter && evidence->nodes[i].wal.is_witness;
+	if (n > 0 && 2 * n >= evidence->quorums.voters)
+		report(checker, DEGRADED,
+			   psprintf("Only %u of %u voters have data, but they must outnumber the witnesses.",
+						evidence->quorums.voters - n, evidence->quorums.voters),
+			   "Unless a data node is still joining, turn a witness into one with \"paxosctl join\".");
+}
+
 /* U38 */
 void check_archiving(Checker *checker)
 {
 	const NodeEvidence *node = checker->node;
 	uint64 left_s = node->details.archive_left_s;
 
-	if ((node->vitals & VITAL_REFUSES_WRITES) != 0)
+	if ((node->vitals & VITAL_REFUSES_WRITES) != 0 && is_any_out_of_room(checker->evidence))
+		health_add(
+			&checker->health,
+			(HealthProblem){
+				UNAVAILABLE, node->id, "witness",
+				psprintf("Node %u refuses writes, because the disk of a witness is nearly full.", node->id),
+				RELIEVE_WITNESS " Writes then resume automatically."});
+	else if ((node->vitals & VITAL_REFUSES_WRITES) != 0)
 		report(
 			checker, UNAVAILABLE,
 			psprintf("Node %u refuses writes, because unarchived WAL has nearly filled its disk.", node->id),
@@ -150,7 +201,8 @@ void check_retained_wal(Checker *checker)
 	const NodeEvidence *node = checker->node;
 	uint64 limit = primary != NULL ? primary->details.wal_limit : 0;
 
-	if (node->answers || limit == 0 || !node->wal.has_position || node->wal.retained_bytes < limit / 4 * 3)
+	if (node->answers || node->wal.is_witness || limit == 0 || !node->wal.has_position ||
+		node->wal.retained_bytes < limit / 4 * 3)
 		return;
 	report(checker, DEGRADED,
 		   psprintf("Node %u needs %s of WAL, and the primary retains at most %s.", node->id,

@@ -10,6 +10,7 @@
 #include "tcop/pquery.h"
 #include "utils/guc.h"
 
+#include "physical/board.h"
 #include "physical/freshness.h"
 #include "health/health.h"
 #include "health/readiness.h"
@@ -40,7 +41,8 @@ static const char *show_readiness(void)
 	if (primary_active_term() != 0)
 		return "primary";
 	if (paxoskv_physical)
-		return RecoveryInProgress() && freshness_is_within_bound() ? "standby" : "unready";
+		return RecoveryInProgress() && !physical_is_witness() && freshness_is_within_bound() ? "standby"
+																							 : "unready";
 	if (!client_try_sync(clock_ms() + health_patience_ms()))
 		return "unready";
 	return is_leader() ? "leader" : "follower";

@@ -9,6 +9,7 @@
 #include "access/xlogrecovery.h"
 
 #include "physical/access.h"
+#include "physical/board.h"
 #include "physical/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/logins.h"
@@ -23,13 +24,13 @@ bool access_is_voter(const struct control *control, int place)
 	return place >= 0 && (control->next_voters.places >> place & 1) != 0;
 }
 
-/* A server that has yet to get the cluster's data lacks the relay role, and one that is not a hot standby refuses all logins.  A future voter
+/* A server without the cluster's data lacks the relay role, and one that is not a hot standby refuses all logins.  A future voter
  * already says that it makes logins, so that health cannot overlook that those are pending. */
 uint32 access_own_vitals(const struct control *control)
 {
 	int place = control_place(control, (uint32) paxoskv_node_id);
 
-	if (!access_is_voter(control, place) || control->nodes[place].floor.lsn == 0 ||
+	if (!access_is_voter(control, place) || control->nodes[place].floor.lsn == 0 || physical_is_witness() ||
 		control_has_flag(control, place, REPORT_IS_REPLACEABLE) ||
 		(RecoveryInProgress() && !HotStandbyActive()))
 		return VITAL_PROBES_LOGINS;

@@ -73,6 +73,13 @@ static uint32 measure_standby(uint64 *lag_ms)
 	uint64 now_ms = clock_ms();
 	bool streams;
 
+	if (physical_is_witness())
+	{
+		struct wal_position stored = physical_stored_position();
+
+		timeline = stored.timeline;
+		replayed = stored.lsn;
+	}
 	SpinLockAcquire(&physical_board->receiver.mutex);
 	if (physical_board->receiver.is_streaming)
 		streamed_ms = now_ms;
@@ -209,6 +216,7 @@ void condition_measure(void)
 static MemberState state_of(const struct control *control, int place, uint32 vitals)
 {
 	const struct control_report *report = &control->nodes[place].report;
+	bool is_witness = (control_witnesses(control) >> place & 1) != 0;
 
 	if (vitals == 0 || (physical_live_places(control) >> place & 1) == 0)
 		return MEMBER_DOWN;
@@ -218,12 +226,14 @@ static MemberState state_of(const struct control *control, int place, uint32 vit
 		return MEMBER_CLONING;
 	if ((vitals & VITAL_STREAMS) != 0 && control->primary_id != 0 &&
 		!control_has_flag(control, place, REPORT_IS_CUT_OFF))
-		return (vitals & VITAL_CATCHES_UP) != 0 ? MEMBER_CATCHING_UP : MEMBER_STREAMING;
+		return (vitals & VITAL_CATCHES_UP) != 0 ? MEMBER_CATCHING_UP
+			   : is_witness                     ? MEMBER_WITNESS
+												: MEMBER_STREAMING;
 	/* Without a primary to clone, the cluster may be waiting for this node's vote. */
 	if (control->primary_id == 0 && control_has_flag(control, place, REPORT_IS_DAMAGED))
 		return MEMBER_LOST_WAL;
 	/* Only a node that is fenced knows what it has. */
-	if (!control_has_flag(control, place, REPORT_VOTES | REPORT_IS_DAMAGED) ||
+	if (is_witness || !control_has_flag(control, place, REPORT_VOTES | REPORT_IS_DAMAGED) ||
 		control_has_flag(control, place, REPORT_IS_REPLACEABLE))
 		return MEMBER_WAITING;
 	if (report->system_id == 0)
@@ -237,12 +247,19 @@ WalMember condition_of_member(uint32 node_id, uint32 vitals)
 	int place = control_place(control, node_id);
 	uint64 end = control_primary_lsn(control);
 	const struct control_node *node;
+	MemberState state;
 
 	if (place < 0)
 		return (WalMember){.state = vitals != 0 ? MEMBER_WAITING : MEMBER_DOWN};
 	node = &control->nodes[place];
+	state = state_of(control, place, vitals);
 	return (WalMember){
-		.state = state_of(control, place, vitals),
+		.state = state,
+		.is_witness = (node->report.flags & REPORT_IS_WITNESS) != 0,
+		.acknowledges = (state == MEMBER_CLONING ? control_has_flag(control, place, REPORT_STORES_WAL)
+												 : state >= MEMBER_PRIMARY && state <= MEMBER_CATCHING_UP) &&
+						(node->report.flags & REPORT_IS_OUT_OF_ROOM) == 0,
+		.is_out_of_room = (node->report.flags & REPORT_IS_OUT_OF_ROOM) != 0,
 		.votes = ((control->voters.places & control->next_voters.places) >> place & 1) != 0 &&
 				 !term_node_is_unwanted(node_id),
 		.is_incomplete = (node->report.flags & REPORT_IS_INCOMPLETE) != 0,

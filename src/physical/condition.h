@@ -12,6 +12,7 @@ typedef enum MemberState
 	MEMBER_DOWN,
 	MEMBER_PRIMARY,
 	MEMBER_STREAMING,
+	MEMBER_WITNESS, /* the same, for a witness */
 	MEMBER_CATCHING_UP,
 	MEMBER_WAITING, /* it does not stream, for none of the following reasons */
 	MEMBER_CLONING, /* from here on, its WAL is no part of the primary's */
@@ -22,9 +23,12 @@ typedef enum MemberState
 typedef struct WalMember
 {
 	MemberState state;
-	bool votes;         /* it is a WAL voter, and is to remain one */
-	bool is_incomplete; /* U47 */
-	bool has_checksums; /* neither of these is set while that is unknown */
+	bool votes;          /* it is a WAL voter, and is to remain one */
+	bool is_witness;     /* in any state */
+	bool acknowledges;   /* it stores the primary's WAL, with or without data */
+	bool is_out_of_room; /* for that WAL */
+	bool is_incomplete;  /* U47 */
+	bool has_checksums;  /* neither of these is set while that is unknown */
 	bool lacks_checksums;
 	bool has_position;       /* the next two are known */
 	uint64 lag_bytes;        /* by the last reports, which are up to half of paxoskv.primary_timeout apart */

@@ -319,6 +319,8 @@ void replay_watch(void)
 {
 	const struct control *control = physical_read_control();
 
+	if (physical_is_witness())
+		return;
 	if (RecoveryInProgress())
 		measure_backlog(control);
 	else

@@ -20,7 +20,8 @@ import { canJudge, healthRows } from "./health.js";
  * @typedef {{node_id: number, replay_lag_ms: number | null, obstacle: string | null}} Succession
  * @typedef {{node_id: number, state: string, is_successor: boolean, lag_bytes: number | null,
  *   retained_bytes: number | null, retention_limit_bytes: number | null, cloned_bytes: number | null,
- *   clone_total_bytes: number | null, archiving_fails: boolean, sql_address: string | null}} WalRow
+ *   clone_total_bytes: number | null, archiving_fails: boolean, sql_address: string | null,
+ *   is_witness?: boolean}} WalRow
  * @typedef {{clock: number, xid: number, lsn: number}} Writes
  * @typedef {{session?: Session, status?: Status, calls?: {clock: number, rows?: Calls[]},
  *   members?: {nodes?: NodeRow[], changes?: Change[], transfers?: Transfer[]},
@@ -235,6 +236,8 @@ export class Cluster {
 		// The console cannot log in to a server that is installing a clone, or that does not have the cluster's data yet.
 		const rejoin = wal && this.status?.quorum && REJOINS[wal.state];
 		if (rejoin) return { ...member, role: rejoin, tone: "warn", down: !row.connected };
+		// A witness accepts no logins over TCP.
+		if (wal?.state === "witness" && this.status?.quorum) return { ...member, role: "Witness", tone: "good" };
 		if (!status && (server?.node_id || !row.connected || !this.best)) {
 			const isDown = this.best && !row.connected;
 			return { ...member, role: isDown ? "Down" : "No answer", tone: "bad", down: true };
@@ -279,7 +282,7 @@ export class Cluster {
 	 * @param {Member} member
 	 * @returns {Finding[]} what the node's own status and the console's connection add to the verdict
 	 */
-	#memberFindings({ id, row, server, status, down, restart }) {
+	#memberFindings({ id, row, server, status, down, restart, wal }) {
 		const silence = brief(server?.trouble ?? row.trouble ?? "the server does not respond");
 		// In physical mode, the verdict says in its own words why a standby does not stream.
 		const replayError = this.physical && this.judge ? null : status?.replay_error;
@@ -294,7 +297,7 @@ export class Cluster {
 				text: `Node ${id} does not answer at ${server?.label ?? row.address}: ${silence}`,
 				tone: "bad",
 			});
-		else if (!status && !down) {
+		else if (!status && !down && !wal?.is_witness) {
 			const text = `The console is not connected to node ${id}, and shows what the others report. List it in --host.`;
 			findings.push({ text: server?.trouble ? `${text} (${server.label}: ${brief(server.trouble)})` : text, tone: "" });
 		}

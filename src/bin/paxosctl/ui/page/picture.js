@@ -66,7 +66,7 @@ function link(cluster, a, b) {
 function caption({ lag, transfer, down, wal }) {
 	if (transfer) return `${wal ? "copied" : "snapshot"} ${percentDone(transfer)}%`;
 	if (wal?.lag_bytes) return `${bytes(wal.lag_bytes)} behind`;
-	if (wal) return !down && ["primary", "streaming"].includes(wal.state) ? "up to date" : "";
+	if (wal) return !down && ["primary", "streaming", "witness"].includes(wal.state) ? "up to date" : "";
 	if (lag) return `${plural(lag, "slot")} behind`;
 	return down || lag === null ? "" : "up to date";
 }

@@ -31,8 +31,9 @@ function physicalFacts(members) {
 }
 
 /** @param {Member} member */
-function readiness({ primary, down, succession }) {
+function readiness({ primary, down, succession, wal }) {
 	if (primary) return badge("Primary", down ? "bad" : "accent");
+	if (wal?.is_witness) return "Votes, but has no data";
 	if (!succession) return "Unknown";
 	if (succession.obstacle)
 		return [badge("Cannot take over", "warn"), h("span", { class: "wrap" }, succession.obstacle)];
