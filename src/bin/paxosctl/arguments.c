@@ -90,6 +90,7 @@ const struct option_info options[N_OPTIONS] = {
 	[OPTION_RESTART_COMMAND] = {"restart-command", 0, "COMMAND",
 								"restart the server with this shell command"},
 	[OPTION_PHYSICAL] = {"physical", 0, NULL, "replicate the whole server, through its WAL"},
+	[OPTION_WITNESS] = {"witness", 0, NULL, "vote and store WAL, without a copy of the data"},
 	[OPTION_KEEP] = {"keep", 0, NULL, "keep this server open to applications, and close all others"},
 	[OPTION_YES] = {"yes", 'y', NULL, "make the changes without asking"},
 };

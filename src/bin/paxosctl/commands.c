@@ -46,12 +46,16 @@ const struct command commands[] = {
 	 "The exit status is 1 if the cluster has a problem other than too few nodes, 2 if\n"
 	 "nothing was changed, and 3 if the command has to be run again.",
 	 run_init},
-	{"join", "FILE [ADDRESS]", 1, 2, SETUP | ONE(OPTION_FORCE) | ONE(OPTION_DISCARD_OLD), COMPLETE_NOTHING,
+	{"join", "FILE [ADDRESS]", 1, 2,
+	 SETUP | ONE(OPTION_FORCE) | ONE(OPTION_DISCARD_OLD) | ONE(OPTION_WITNESS), COMPLETE_NOTHING,
 	 "add the local server to the cluster of a join file",
 	 "This works like \"init\", but the cluster's database must be empty or absent here.\n"
 	 "In physical mode the whole server must be empty, unless you give --discard-old.\n"
 	 "The command copies a member's settings and pg_hba.conf, and waits until the server\n"
-	 "has all data. With --force, it replaces a lost member that had the same address.",
+	 "has all data. With --force, it replaces a lost member that had the same address.\n"
+	 "\n"
+	 "In physical mode, the third node can be a --witness. On a witness, the command\n"
+	 "without that option turns it into a data node.",
 	 run_join},
 	{"renew", "", 0, 0, PLANS | ONE(OPTION_TLS_CERT) | ONE(OPTION_TLS_KEY) | ONE(OPTION_TLS_CA),
 	 COMPLETE_NOTHING, "give the local node a new certificate",

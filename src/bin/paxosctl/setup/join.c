@@ -11,6 +11,7 @@
 #include "setup.h"
 
 #define CONTACT_MS 30000
+#define COPY_STEP "replace all databases and roles of this server with a copy of the primary's"
 /* A reservation's key is the cluster's ID and the node ID, since shards have their keys in common.  Its value is the address. */
 #define CLUSTER_ID "(SELECT cluster_id || '/' FROM @paxos_status())"
 /* Any role that can write keys can put malformed ones into this partition, so those are ignored. */
@@ -231,17 +232,19 @@ static const char *read_members_file(struct setup *setup, const char *setting)
 static struct node_spec describe_new_node(struct setup *setup, const char *database, bool is_physical)
 {
 	const char *ca_key = sql_value(&setup->member, READ_CREDENTIAL, "ca.key");
+	struct node_spec node = {.address = address_of_node(setup, ""),
+							 .cluster_name = sql_setting(&setup->member, "paxoskv.cluster_name"),
+							 .database = database,
+							 .relay_roles = sql_setting(&setup->member, "paxoskv.relay_roles"),
+							 .password = connection_setting(&setup->member, "password"),
+							 .secret = read_members_file(setup, "paxoskv.secret_file"),
+							 .ca_certificate = read_members_file(setup, "paxoskv.tls_ca_file"),
+							 .ca_key = ca_key[0] != '\0' ? ca_key : NULL,
+							 .is_physical = is_physical,
+							 .is_witness = setup->arguments->option[OPTION_WITNESS] != NULL};
 
-	return (struct node_spec){.address = address_of_node(setup, ""),
-							  .cluster_name = sql_setting(&setup->member, "paxoskv.cluster_name"),
-							  .database = database,
-							  .relay_roles = sql_setting(&setup->member, "paxoskv.relay_roles"),
-							  .password = connection_setting(&setup->member, "password"),
-							  .secret = read_members_file(setup, "paxoskv.secret_file"),
-							  .ca_certificate = read_members_file(setup, "paxoskv.tls_ca_file"),
-							  .ca_key = ca_key[0] != '\0' ? ca_key : NULL,
-							  .is_physical = is_physical,
-							  .settings = settings_read_members(setup, is_physical)};
+	node.settings = settings_read_members(setup, &node);
+	return node;
 }
 
 static void make_plan(struct setup *setup, const struct node_spec *node)
@@ -301,7 +304,7 @@ static void update_join_file(struct setup *setup, const struct node_spec *node, 
 	const char *path = setup->arguments->words[0];
 	bool is_writable;
 
-	if (strstr(keep_format(",%s,", addresses), keep_format(",%s,", own)) == NULL)
+	if (!node->is_witness && strstr(keep_format(",%s,", addresses), keep_format(",%s,", own)) == NULL)
 		addresses = keep_format("%s,%s", addresses, own);
 	local_act_as_caller(true);
 	is_writable = join_file_is_writable(path);
@@ -317,7 +320,9 @@ static enum exit_status admit(struct setup *setup, const struct node_spec *node,
 								: "SELECT @paxos_add_node($1::int, $2, NULL::text)";
 	const char *addresses;
 
-	remark("waiting for node %s to have the cluster's data", node->id);
+	remark(node->is_witness ? "waiting for node %s to receive the primary's WAL"
+							: "waiting for node %s to have the cluster's data",
+		   node->id);
 	setup_note_change();
 	/* The admission goes on even if this command is interrupted. */
 	if (member_would_form_cluster(setup))
@@ -329,7 +334,8 @@ static enum exit_status admit(struct setup *setup, const struct node_spec *node,
 	release_id(setup, node->id);
 	addresses = list_sql_addresses(&setup->member);
 	update_join_file(setup, node, addresses);
-	setup_print("This server is node %s, at \"%s\".", node->id, address);
+	setup_print("This server is node %s, %sat \"%s\".", node->id, node->is_witness ? "a witness, " : "",
+				address);
 	if (!node->is_physical)
 		return verdict_await(&setup->local, VERDICT_SETTLED);
 	if (standby_give_votes(setup))
@@ -341,8 +347,9 @@ static const char *describe_steps(struct setup *setup, const struct node_spec *n
 {
 	return keep_format(
 		"%s\n%s node %s, at \"%s\"\nlist all members in the join file%s",
-		node->is_physical ? "replace all databases and roles of this server with a copy of the primary's"
-						  : "create the extension",
+		node->is_witness    ? "create the extension, and become a witness, which stores only WAL"
+		: node->is_physical ? COPY_STEP
+							: "create the extension",
 		replaces ? "replace the cluster's lost" : "join the cluster as", node->id,
 		address_text(node->address),
 		member_would_form_cluster(setup) ? "\nset paxoskv.join on the first node, for its next restart" : "");
@@ -359,7 +366,8 @@ static enum exit_status join_new_server(struct setup *setup, struct node_spec no
 	node.members = check_members(setup, node.address);
 	if (node.is_physical)
 		standby_check(setup, &node);
-	dependencies_check(setup, &node);
+	if (!node.is_witness)
+		dependencies_check(setup, &node);
 	make_plan(setup, &node);
 	network_check_own(setup, node.address);
 	if (!plan_confirm(setup, describe_steps(setup, &node, replaces), true))
@@ -370,12 +378,28 @@ static enum exit_status join_new_server(struct setup *setup, struct node_spec no
 		remark("another server is joining too, so this one becomes node %s", node.id);
 		make_plan(setup, &node);
 	}
+	if (node.is_witness)
+		standby_prepare_witness(setup, &node);
 	plan_apply(setup);
 	configuration_finish(setup, &node, setup->member.schema);
 	network_check_sql_port(setup, node.address.host);
 	if (!node.is_physical)
 		await_contact(setup);
 	return admit(setup, &node, replaces);
+}
+
+/* The node keeps its log, and so its vote. */
+static enum exit_status convert_witness(struct setup *setup, struct node_spec node)
+{
+	node.members = check_members(setup, node.address);
+	dependencies_check(setup, &node);
+	make_plan(setup, &node);
+	if (!plan_confirm(setup, keep_format(COPY_STEP "\nturn node %s from a witness into a data node", node.id),
+					  true))
+		return EXIT_DONE;
+	plan_apply(setup);
+	configuration_finish(setup, &node, setup->member.schema);
+	return admit(setup, &node, false);
 }
 
 static enum exit_status join(struct setup *setup)
@@ -396,8 +420,10 @@ static enum exit_status join(struct setup *setup)
 		(void) standby_connect_to_primary(setup, &setup->member,
 										  connection_setting(&setup->member, "password"), false);
 	}
-	else if (setup->arguments->option[OPTION_DISCARD_OLD] != NULL)
-		setup_fail("--discard-old is only for a cluster in physical mode");
+	else if (setup->arguments->option[OPTION_DISCARD_OLD] != NULL ||
+			 setup->arguments->option[OPTION_WITNESS] != NULL)
+		setup_fail("%s is only for a cluster in physical mode",
+				   setup->arguments->option[OPTION_WITNESS] != NULL ? "--witness" : "--discard-old");
 	else
 		local_refuse_standby(setup);
 	node = describe_new_node(setup, database, is_physical);
@@ -406,6 +432,12 @@ static enum exit_status join(struct setup *setup)
 		return join_new_server(setup, node);
 	node.address = address_parse(
 		sql_value(&setup->member, "SELECT address FROM paxoskv.nodes WHERE node_id = $1::int", node.id));
+	if (node.is_witness && !local_is_witness(setup))
+		setup_fail(
+			"this server is node %s, which is not a witness\nHINT:  A witness needs a new data directory.",
+			node.id);
+	if (!node.is_witness && local_is_witness(setup))
+		return convert_witness(setup, node);
 	rules_plan_clients(setup, &node);
 	if (!plan_confirm(
 			setup,

@@ -53,18 +53,22 @@ const char *list_sql_addresses(struct connection *member)
 {
 	return sql_value(
 		member,
-		keep_format("SELECT string_agg(address, ',' ORDER BY id) FROM (SELECT min(node_id) AS id, "
-					"coalesce(nullif((%s), ''),"
-					" regexp_replace(n.address, '\\d+$', coalesce((%s), current_setting('port')))) AS "
-					"address FROM paxoskv.nodes AS n"
-					" WHERE state <> 'leaving' GROUP BY 2) AS members",
-					sql_is_physical(member)
-						? "SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = n.node_id"
-						: "SELECT split_part(value, E'\\n', 1) FROM paxoskv.kv WHERE partition = "
-						  "'paxoskv:cluster' AND key = 'primary/node/' || n.node_id",
-					sql_is_true(member, "SELECT to_regclass('paxoskv.stat_configuration') IS NOT NULL")
-						? "SELECT port::text FROM paxoskv.stat_configuration WHERE node_id = n.node_id"
-						: "NULL"));
+		keep_format(
+			"SELECT string_agg(address, ',' ORDER BY id) FROM (SELECT min(node_id) AS id, "
+			"coalesce(nullif((%s), ''),"
+			" regexp_replace(n.address, '\\d+$', coalesce((%s), current_setting('port')))) AS "
+			"address FROM paxoskv.nodes AS n"
+			" WHERE state <> 'leaving'%s GROUP BY 2) AS members",
+			sql_is_physical(member)
+				? "SELECT sql_address FROM paxoskv.stat_physical WHERE node_id = n.node_id"
+				: "SELECT split_part(value, E'\\n', 1) FROM paxoskv.kv WHERE partition = "
+				  "'paxoskv:cluster' AND key = 'primary/node/' || n.node_id",
+			sql_is_true(member, "SELECT to_regclass('paxoskv.stat_configuration') IS NOT NULL")
+				? "SELECT port::text FROM paxoskv.stat_configuration WHERE node_id = n.node_id"
+				: "NULL",
+			sql_is_physical(member)
+				? " AND node_id NOT IN (SELECT node_id FROM paxoskv.stat_physical AS p WHERE " IS_WITNESS ")"
+				: ""));
 }
 
 /* ---------------------------------------------------------------- writing */

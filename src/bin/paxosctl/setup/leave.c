@@ -205,7 +205,8 @@ static void plan_server(struct setup *setup, const struct departure *departure)
 /* The server does this, because it has the privileges of its user and no others. */
 static void delete_files(struct setup *setup, const struct departure *departure)
 {
-	const char *command = "rm -rf paxoskv " RESTORED_FILE " " REPLACE_SIGNAL_FILE " " RESET_SIGNAL_FILE;
+	const char *command =
+		"rm -rf paxoskv pg_wal/pgsql_tmp_run " RESTORED_FILE " " REPLACE_SIGNAL_FILE " " RESET_SIGNAL_FILE;
 	const char *secrets =
 		departure->keeps || departure->id[0] == '\0' ? "secret,password" : "secret,password,ca.key";
 
@@ -249,6 +250,8 @@ static enum exit_status leave(struct setup *setup)
 
 	setup->is_leaving = true;
 	local_open(setup);
+	if (departure.keeps && local_is_witness(setup))
+		setup_fail("this server is a witness, which has no data to keep\nHINT:  Use --keep on a data node.");
 	departure.id = sql_setting(&setup->local, "paxoskv.node_id");
 	departure.log_directory = local_configured(setup, "paxoskv.log_directory");
 	departure.is_physical = sql_is_physical(&setup->local);

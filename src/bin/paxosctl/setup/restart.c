@@ -25,7 +25,7 @@ static const char nodes[] =
 	"NULL AS is_pending,"
 	" only_lowers, coalesce(p.state = 'primary', n.node_id = s.primary_id, n.leader) AS is_last, "
 	"is_successor,"
-	" started_at IS NOT NULL AND trouble IS NULL AND coalesce(p.state IN ('primary', 'streaming'),"
+	" started_at IS NOT NULL AND trouble IS NULL AND coalesce(p.state IN ('primary', 'streaming', 'witness'),"
 	" n.connected AND n.lag_slots <= 1000) AS is_ready, n.self FROM paxoskv.nodes AS n"
 	" JOIN paxoskv.stat_configuration AS c USING (node_id) LEFT JOIN paxoskv.stat_physical AS p USING "
 	"(node_id),"

@@ -204,6 +204,13 @@ bool local_runs_physical_mode(struct setup *setup)
 	return local_is_preloaded(setup) && sql_is_physical(&setup->local);
 }
 
+bool local_is_witness(struct setup *setup)
+{
+	return sql_is_true(&setup->local,
+					   "SELECT current_setting('paxoskv.witness', true) = 'on' AND pg_is_in_recovery()"
+					   " AND to_regrole('" DBA_ROLE "') IS NULL");
+}
+
 bool local_is_standby(struct setup *setup)
 {
 	return sql_is_true(&setup->local, "SELECT pg_is_in_recovery()");

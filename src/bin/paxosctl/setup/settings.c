@@ -20,7 +20,7 @@
 #define OWN_HEADER "# Written by paxosctl.  Settings in any other file override these.\n"
 #define COPY_MARK "\t# copied from " SHARED_SETTINGS_FILE "\n"
 /* The settings that tie a server to its cluster. */
-#define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|secret_file)"
+#define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|witness|secret_file)"
 /* Physical mode overrides these.  On a plain server they could stop a recovery early, or make commits wait. */
 #define REPLICATION_SETTINGS                                                                                 \
 	"primary_.*|promote_trigger_file|recovery_(target.*|min_apply_delay)|restore_command|synchronous_"       \
@@ -210,12 +210,15 @@ struct layers
 
 #define VALUE_IN(layer) "(array_agg(setting ORDER BY seqno DESC) FILTER (WHERE layer = '" layer "'))[1]"
 
-/* Outside physical mode, each node has a WAL of its own, and so needs an archive of its own.  What overrides a shared setting is the member's own too. */
-const PGresult *settings_read_members(struct setup *setup, bool is_physical)
+/*
+ * Outside physical mode, each node has a WAL of its own, and so needs an archive of its own.  What overrides a shared setting is the member's own too.
+ * A witness gets only paxoskv's settings, because it may be a much smaller machine.
+ */
+const PGresult *settings_read_members(struct setup *setup, const struct node_spec *node)
 {
 	return sql_rows(&setup->member,
 					"WITH lines AS (SELECT lower(name) AS name, setting, seqno, " SETTING_LAYER
-					" AS layer FROM pg_file_settings)"
+					" AS layer FROM pg_file_settings WHERE name ~* $2)"
 					" SELECT name, " VALUE_IN("file") ", " VALUE_IN("automatic") ", " VALUE_IN(
 						"shared") " FROM lines AS l"
 								  " WHERE layer = 'shared' OR name !~ '" UNCOPIED_SETTINGS
@@ -223,7 +226,7 @@ const PGresult *settings_read_members(struct setup *setup, bool is_physical)
 								  " AND NOT EXISTS (SELECT FROM lines WHERE name = l.name AND layer = "
 								  "'shared' AND seqno < l.seqno)"
 								  " GROUP BY 1 ORDER BY 1",
-					is_physical ? "true" : "false");
+					node->is_physical ? "true" : "false", node->is_witness ? "^paxoskv[.]" : "");
 }
 
 static struct layers find_layers(const struct node_spec *node, const char *name)
@@ -386,13 +389,18 @@ static const char *remove_shared_lines(struct setup *setup, const char *path)
 	return lines;
 }
 
-static const char *read_members_shared_file(struct setup *setup)
+static const char *read_members_shared_file(struct setup *setup, const struct node_spec *node)
 {
 	const char *path = shared_file(sql_setting(&setup->member, "config_file"));
+	const char *text = sql_is_true(&setup->member, "SELECT size > 0 FROM pg_stat_file($1, true)", path)
+						   ? sql_read_file(&setup->member, path)
+						   : "";
+	const char *kept = node->is_witness ? "" : text;
 
-	return sql_is_true(&setup->member, "SELECT size > 0 FROM pg_stat_file($1, true)", path)
-			   ? sql_read_file(&setup->member, path)
-			   : "";
+	for (const char *line; node->is_witness && (line = next_item(&text, '\n')) != NULL;)
+		if (strncmp(line, "paxoskv.", strlen("paxoskv.")) == 0)
+			kept = keep_format("%s%s\n", kept, line);
+	return kept;
 }
 
 /* A joining server gets the member's file.  The first node keeps its own, or restores it from the copies. */
@@ -402,7 +410,7 @@ void settings_plan_shared(struct setup *setup, const struct node_spec *node)
 	const char *copies = remove_shared_lines(setup, setup->config_file);
 	const char *secrets = remove_shared_lines(setup, local_path(setup, AUTOMATIC_FILE));
 	const char *old = plan_text(setup, path);
-	const char *text = node->members != NULL ? read_members_shared_file(setup)
+	const char *text = node->members != NULL ? read_members_shared_file(setup, node)
 					   : old[0] != '\0'      ? old
 											 : keep_format("%s%s", copies, secrets);
 	const char *end = plan_text(setup, setup->config_file);
@@ -562,6 +570,8 @@ void settings_plan_node(struct setup *setup, const struct node_spec *node)
 	plan_restart_setting(setup, node, "paxoskv.listen", address_text(listen));
 	if (node->is_physical)
 		plan_restart_setting(setup, node, "paxoskv.physical", "on");
+	if (node->is_witness || strcmp(sql_setting(&setup->local, "paxoskv.witness"), "on") == 0)
+		plan_restart_setting(setup, node, "paxoskv.witness", node->is_witness ? "on" : "off");
 	if (node->is_physical)
 		plan_copy(setup, node, "paxoskv.relay_roles",
 				  shared_roles != NULL ? shared_roles : node->relay_roles);

@@ -58,6 +58,8 @@
 #define SETTING_LAYER                                                                                        \
 	"CASE substring(sourcefile FROM '[^/]*$') WHEN '" AUTOMATIC_FILE                                         \
 	"' THEN 'automatic' WHEN '" SHARED_SETTINGS_FILE "' THEN 'shared' ELSE 'file' END"
+/* An expression on row "p" of paxoskv.stat_physical, which lacks that column in 0.7.0. */
+#define IS_WITNESS "to_jsonb(p) ->> 'is_witness' = 'true'"
 #define PROMOTE "SELECT pg_promote(true, 86400)"
 /* These override what a database's owner may have set with ALTER DATABASE. */
 #define SESSION_OPTIONS                                                                                      \
@@ -111,6 +113,7 @@ struct node_spec
 	const char *ca_key;         /* PEM, or NULL if the CA is the user's */
 	const PGresult *settings;   /* from settings_read_members(), or NULL */
 	bool is_physical;
+	bool is_witness;
 	bool forgets_cluster; /* it may have the log of an earlier one */
 };
 
@@ -194,6 +197,8 @@ bool local_has_file(const struct setup *setup, const char *name);
 /* False if paxoskv is inactive after a restore. */
 bool local_is_preloaded(struct setup *setup);
 bool local_runs_physical_mode(struct setup *setup);
+/* paxoskv.witness has no effect on a server with the cluster's data, which would include DBA_ROLE. */
+bool local_is_witness(struct setup *setup);
 bool local_is_standby(struct setup *setup);
 void local_refuse_standby(struct setup *setup);
 bool local_is_at_recovery_target(struct setup *setup);
@@ -279,7 +284,7 @@ void join_file_check_path(const char *path);
 /* Fails if the server rejects the password.  Uses setup->member. */
 void join_file_check_login(struct setup *setup, struct address sql_address, const char *database,
 						   const char *password);
-/* Returns HOST:PORT,HOST:PORT for all members. */
+/* Returns HOST:PORT,HOST:PORT for all members but the witnesses. */
 const char *list_sql_addresses(struct connection *member);
 void join_file_write(const char *path, const char *addresses, const char *database, const char *password);
 /* Prepares setup->member. */
@@ -304,7 +309,7 @@ const char *certificate_end(const char *path);
 
 /* settings.c */
 /* Returns those that a joining server gets.  Each row has a name, and its values in the ordinary files, from ALTER SYSTEM, and as shared. */
-const PGresult *settings_read_members(struct setup *setup, bool is_physical);
+const PGresult *settings_read_members(struct setup *setup, const struct node_spec *node);
 /* Returns the value that a joining server will have. */
 const char *settings_choose_value(struct setup *setup, const struct node_spec *node, const char *name);
 void settings_plan_copies(struct setup *setup, const struct node_spec *node);
@@ -340,8 +345,10 @@ bool standby_connect_to_primary(struct setup *setup, struct connection *node, co
 								bool may_fail);
 /* Returns this server's node ID if the cluster has admitted it, or "". */
 const char *standby_find_membership(struct setup *setup, const struct node_spec *node);
-/* Fails unless the server may lose its data. */
+/* Fails unless the server may lose its data, and the cluster can have it as a witness if it is to be one. */
 void standby_check(struct setup *setup, struct node_spec *node);
+/* Creates the extension, through which a witness can be asked about the cluster.  It cannot write once it has restarted. */
+void standby_prepare_witness(struct setup *setup, const struct node_spec *node);
 /* Runs the call, which takes the node's ID and address, and shows the progress until the node streams. */
 void standby_admit(struct setup *setup, const struct node_spec *node, const char *call);
 /* Makes replicas vote if that gives three voters.  Returns whether there are that many. */

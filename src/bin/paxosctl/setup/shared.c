@@ -21,25 +21,15 @@
 #define VALUE "substr(setting, strpos(setting, '=') + 1)"
 #define WITHOUT_NAMES                                                                                        \
 	"SELECT setting FROM unnest(settings) AS setting WHERE " NAME " <> ALL ($2::text::text[])"
+#define DATA_NODES                                                                                           \
+	"WITH nodes AS (SELECT * FROM paxoskv.stat_configuration WHERE node_id NOT IN (SELECT node_id FROM "     \
+	"paxoskv.stat_physical AS p WHERE " IS_WITNESS ")) "
 #define NODES_WITH(column)                                                                                   \
 	"(SELECT string_agg(node_id::text, ', ' ORDER BY node_id) FROM nodes"                                    \
 	" WHERE name = ANY (string_to_array(lower(" column "), ', ')))"
 #define SQUEEZED(rule) "regexp_replace(btrim(" rule "), '\\s+', ' ', 'g')"
 
 /* ---------------------------------------------------------------- connecting */
-
-struct connection *shared_connect(struct setup *setup)
-{
-	struct connection *any = &setup->local;
-
-	*any = connection_duplicate(&setup->session->connection,
-								SESSION_OPTIONS " -c paxoskv.commit_timeout=10s -c datestyle=ISO");
-	any->lifts_transaction_timeout = true;
-	if (!sql_is_true(any, "SELECT current_setting('is_superuser')::boolean"))
-		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use the join file.",
-				   PQuser(any->server));
-	return any;
-}
 
 /* A standby that "join" has set up has the administrator's password, so the command works on any node's own socket too. */
 static struct connection *find_writable(struct setup *setup, bool may_fail)
@@ -60,6 +50,28 @@ static struct connection *find_writable(struct setup *setup, bool may_fail)
 	if (password == NULL || !standby_connect_to_primary(setup, any, password, may_fail))
 		return NULL;
 	return setup->member.n_nodes > 0 ? &setup->member : any;
+}
+
+struct connection *shared_connect(struct setup *setup)
+{
+	static const char options[] = SESSION_OPTIONS " -c paxoskv.commit_timeout=10s -c datestyle=ISO";
+	struct connection *any = &setup->local;
+
+	*any = connection_duplicate(&setup->session->connection, options);
+	any->lifts_transaction_timeout = true;
+	if (!sql_is_true(any, "SELECT current_setting('is_superuser')::boolean"))
+		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use the join file.",
+				   PQuser(any->server));
+	/* A witness has no shared configuration, so the primary takes its place. */
+	if (local_is_witness(setup) && find_writable(setup, false) == &setup->member)
+	{
+		connection_leave(any, NULL);
+		connection_leave(&setup->member, NULL);
+		*any = setup->member;
+		setup->member = (struct connection){0};
+		connection_set(any, "options", options);
+	}
+	return any;
 }
 
 struct connection *shared_try_writable(struct setup *setup)
@@ -127,13 +139,12 @@ static bool report_nodes(struct connection *connection, const char *version)
 		"IS NOT NULL"
 		" UNION ALL SELECT format('Run \"paxosctl restart\" to apply %s.', string_agg(DISTINCT name, ', '))"
 		" FROM nodes, string_to_table(pending_restart, ', ') AS name HAVING count(*) > 0";
-	const PGresult *rows = sql_try(
-		connection, keep_format("WITH nodes AS (TABLE paxoskv.stat_configuration) %s", text), version);
+	const PGresult *rows = sql_try(connection, keep_format(DATA_NODES "%s", text), version);
 
 	for (int i = 0; i < PQntuples(rows); i++)
 		setup_print("%s", PQgetvalue(rows, i, 0));
-	return PQntuples(sql_try(connection, "SELECT FROM paxoskv.stat_configuration WHERE version < $1::bigint",
-							 version)) == 0;
+	return PQntuples(
+			   sql_try(connection, DATA_NODES "SELECT FROM nodes WHERE version < $1::bigint", version)) == 0;
 }
 
 /* The expressions can use the columns of the latest version, and the two values as $1 and $2. */

@@ -61,16 +61,20 @@ const char *standby_find_membership(struct setup *setup, const struct node_spec 
 		"SELECT node_id FROM paxoskv.nodes WHERE node_id = $1::int AND connected AND state <> 'leaving'"
 		" AND (address = $2 OR $3::boolean)",
 		sql_setting(&setup->local, "paxoskv.node_id"), address_text(node->address),
-		local_has_file(setup, REPLACE_SIGNAL_FILE) || setup->arguments->count > 1 ? "false" : "true");
+		(local_has_file(setup, REPLACE_SIGNAL_FILE) && !local_is_witness(setup)) ||
+				setup->arguments->count > 1
+			? "false"
+			: "true");
 }
 
 /* Describes something that a new server would not have, or returns "". */
-static const char *find_data(struct setup *setup)
+static const char *find_data(struct setup *setup, const struct node_spec *node)
 {
 	const char *found = sql_value(
 		&setup->local,
 		"SELECT format('database %I', datname) FROM pg_database WHERE datname !~ '^(postgres|template[01])$'"
-		" UNION ALL SELECT format('role %I', rolname) FROM pg_roles WHERE oid >= 16384");
+		" AND datname <> $1 UNION ALL SELECT format('role %I', rolname) FROM pg_roles WHERE oid >= 16384",
+		node->is_witness ? node->database : "");
 
 	for (const char *name, *rest = "template1,postgres";
 		 found[0] == '\0' && (name = next_item(&rest, ',')) != NULL;)
@@ -81,17 +85,51 @@ static const char *find_data(struct setup *setup)
 	return found;
 }
 
+/* G14: the second node of a cluster has no vote yet, but gets it together with the third. */
+static void check_layout(struct setup *setup, const struct node_spec *node)
+{
+	static const char text[] =
+		"SELECT count(*) FILTER (WHERE NOT is_witness) <= count(*) FILTER (WHERE is_witness) + 1,"
+		" count(*) FILTER (WHERE NOT is_witness), count(*) + 1 FROM paxoskv.nodes AS n JOIN "
+		"paxoskv.stat_physical USING (node_id)"
+		" WHERE node_id <> $1::int AND n.state <> 'leaving' AND (voter OR (SELECT count(*) < 3 FROM "
+		"paxoskv.nodes WHERE voter))";
+	const PGresult *row = sql_rows(&setup->member, text, node->id);
+
+	if (first_value(row)[0] == 't')
+		setup_fail("the voters with data must outnumber the witnesses\nDETAIL:  Only %s of %s voters would "
+				   "have data.\n"
+				   "HINT:  Join this server without --witness. If it replaces a lost witness, first remove "
+				   "that with \"paxosctl members remove\".",
+				   PQgetvalue(row, 0, 1), PQgetvalue(row, 0, 2));
+}
+
 void standby_check(struct setup *setup, struct node_spec *node)
 {
 	bool is_resuming = local_has_file(setup, REPLACE_SIGNAL_FILE) && has_secret_of(setup, node);
-	const char *data = setup->arguments->option[OPTION_DISCARD_OLD] == NULL ? find_data(setup) : "";
+	const char *data = node->is_witness || setup->arguments->option[OPTION_DISCARD_OLD] == NULL
+						   ? find_data(setup, node)
+						   : "";
 
+	if (node->is_witness)
+		check_layout(setup, node);
 	if (data[0] != '\0')
-		setup_fail("this server is not empty: it has %s\n"
-				   "HINT:  Joining replaces all its databases and roles. If none of them is needed, add "
-				   "--discard-old.",
-				   data);
+		setup_fail("this server is not empty: it has %s\nHINT:  %s", data,
+				   node->is_witness
+					   ? "A witness needs a new data directory."
+					   : "Joining replaces all its databases and roles. If none of them is needed, add "
+						 "--discard-old.");
 	node->forgets_cluster = !is_resuming;
+}
+
+void standby_prepare_witness(struct setup *setup, const struct node_spec *node)
+{
+	if (local_is_standby(setup))
+		return;
+	if (!sql_is_true(&setup->local, "SELECT true FROM pg_database WHERE datname = $1", node->database))
+		sql_execute(&setup->local, keep_format("CREATE DATABASE %s", quote_name(node->database)));
+	local_use_database(setup, node->database);
+	sql_execute(&setup->local, "CREATE EXTENSION IF NOT EXISTS paxoskv SCHEMA public");
 }
 
 /* ---------------------------------------------------------------- admitting */
@@ -119,24 +157,26 @@ static void show_wait(const struct progress *progress, bool is_cloning, const ch
 }
 
 /* Returns whether the node is streaming. */
-static bool show_progress(struct setup *setup, const char *id, struct progress *progress)
+static bool show_progress(struct setup *setup, const struct node_spec *node, struct progress *progress)
 {
-	static const char text[] =
-		"SELECT state <> 'down', 'copied ' || pg_size_pretty(cloned_bytes) || ' of ' "
-		"|| pg_size_pretty(clone_total_bytes),"
-		" state = 'streaming', replay_error, state = 'cloning' FROM (SELECT) AS one LEFT JOIN "
-		"paxoskv.stat_physical ON node_id = $1::int";
-	const PGresult *row = sql_rows(&setup->watcher, text, id);
+	static const char text[] = "SELECT state <> 'down', 'copied ' || pg_size_pretty(cloned_bytes) || ' of ' "
+							   "|| pg_size_pretty(clone_total_bytes),"
+							   " state = $2, replay_error, state = 'cloning' FROM (SELECT) AS one LEFT JOIN "
+							   "paxoskv.stat_physical ON node_id = $1::int";
+	const PGresult *row =
+		sql_rows(&setup->watcher, text, node->id, node->is_witness ? "witness" : "streaming");
 	bool is_copying = !PQgetisnull(row, 0, 1);
 	bool is_cloning = PQgetvalue(row, 0, 4)[0] == 't';
 
 	if (is_cloning && progress->clone_reason == NULL)
 		progress->clone_reason = PQgetvalue(row, 0, 3);
-	if (first_value(row)[0] == 't')
+	/* A witness has nothing to copy, so that is all the time that it gets. */
+	if (first_value(row)[0] == 't' && !node->is_witness)
 		progress->heard_ms = now_ms();
 	if (now_ms() > progress->heard_ms + SILENCE_MS)
-		setup_fail(
-			"the cluster does not hear from this server\nHINT:  See its log, and that of the primary.");
+		setup_fail("%s\nHINT:  See its log, and that of the primary.",
+				   node->is_witness ? "this server has not become a witness"
+									: "the cluster does not hear from this server");
 	if (now_ms() >= progress->shown_ms + PROGRESS_MS || (is_copying && !progress->was_copying))
 	{
 		if (is_copying)
@@ -170,7 +210,7 @@ void standby_admit(struct setup *setup, const struct node_spec *node, const char
 							 (const char *const[]){node->id, address_text(node->address)}, NULL, NULL, 0);
 	while (PQflush(primary) >= 0 && PQconsumeInput(primary) && PQisBusy(primary))
 	{
-		(void) show_progress(setup, node->id, &progress);
+		(void) show_progress(setup, node, &progress);
 		setup_pause();
 	}
 	result = PQgetResult(primary);
@@ -178,7 +218,7 @@ void standby_admit(struct setup *setup, const struct node_spec *node, const char
 		setup_fail("%s", keep_text(trouble_text(result, primary)));
 	for (; result != NULL; result = PQgetResult(primary))
 		PQclear(result);
-	while (!show_progress(setup, node->id, &progress))
+	while (!show_progress(setup, node, &progress))
 		setup_pause();
 }
 
@@ -186,11 +226,14 @@ void standby_admit(struct setup *setup, const struct node_spec *node, const char
 bool standby_give_votes(struct setup *setup)
 {
 	static const char text[] =
-		"SELECT count(*) FILTER (WHERE voter) >= 3, count(*) FILTER (WHERE voter OR p.state = 'streaming') "
+		"SELECT count(*) FILTER (WHERE voter) >= 3, count(*) FILTER (WHERE voter OR p.state IN ('streaming', "
+		"'witness')) "
 		">= 3,"
-		" count(*) FILTER (WHERE voter OR p.state IN ('streaming', 'catching_up', 'waiting')) >= 3,"
-		" array_to_string((array_agg(node_id ORDER BY node_id) FILTER (WHERE NOT voter AND p.state = "
-		"'streaming'))"
+		" count(*) FILTER (WHERE voter OR p.state IN ('streaming', 'witness', 'catching_up', 'waiting')) >= "
+		"3,"
+		" array_to_string((array_agg(node_id ORDER BY is_witness, node_id) FILTER (WHERE NOT voter AND "
+		"p.state IN "
+		"('streaming', 'witness')))"
 		"[:3 - count(*) FILTER (WHERE voter)], ',')"
 		" FROM paxoskv.nodes AS n JOIN paxoskv.stat_physical AS p USING (node_id) WHERE n.state <> 'leaving'";
 	int64_t until = now_ms() + PRIMARY_MS;
