@@ -5,6 +5,7 @@
 #                                                       or call paxos_set_nodes() afterwards
 #   COMPOSE_PROFILES=archive docker compose up -d       also archive continuously into the volume "archive"
 #   PAXOSKV_PHYSICAL=on docker compose up -d            replicate the whole server; set the variable for every "up"
+#   PAXOSKV_PHYSICAL=on PAXOSKV_WITNESS=on docker ...   the same, with node 3 as a witness
 #   docker exec -it paxoskv-node1 psql                  run psql on a node
 #   docker compose run --rm --service-ports console     serve the web console on port 5440, and print its address
 #   docker compose down                                 stop the cluster and keep its data (--volumes deletes it); with five
@@ -86,6 +87,7 @@ services:
     environment:
       <<: *environment
       PAXOSKV_NODE_ID: 3
+      PAXOSKV_WITNESS: ${PAXOSKV_WITNESS:-}
     ports: ["127.0.0.1:${PAXOSKV_PORTS:-544}3:5432"]
     volumes: ["node3-data:/var/lib/postgresql/data", "node3-log:/var/lib/paxoskv", "shared:/run/paxoskv"]
     networks:

@@ -11,6 +11,9 @@ paxoskv_physical: false
 # In physical mode, the new servers whose existing databases may be DELETED, as a list or separated by commas.
 # Otherwise the role adds only servers whose PostgreSQL instance it has just created.  This never affects a member.
 paxoskv_discard_old: []
+# In physical mode, whether this server is a witness, which stores only WAL; see docs/operating/witness.md.  Set it before the
+# server's first run, and not on the one with the lowest paxoskv_node_id.  Unsetting it turns the server into a data node.
+paxoskv_witness: false
 
 # A server's zone, its preference as the leader, and whether it votes (false for a replica); see docs/operating/sites.md.
 # An empty value leaves the option as it is.

@@ -42,6 +42,23 @@
       {{ paxoskv_found_settings.results | map(attribute='stdout', default='') | select('search', 'paxoskv[.]physical = on')
          | list | length > 0 }}
 
+- name: Check that the cluster can have this witness
+  when: paxoskv_witness | bool
+  ansible.builtin.assert:
+    that:
+      - paxoskv_physical | bool
+      - paxoskv_witnesses | length * 2 < paxoskv_ids | length
+      - paxoskv_has_cluster or paxoskv_node_id | int > paxoskv_ids | map('int') | min
+    fail_msg: >-
+      a witness needs paxoskv_physical, the data nodes must outnumber the witnesses, and the server with the lowest
+      paxoskv_node_id must be a data node
+    quiet: true
+  vars:
+    paxoskv_ids: "{{ paxoskv_all_nodes.split(',') | map('split', '=') | map('first') | list }}"
+    paxoskv_witnesses: >-
+      {{ groups[paxoskv_group] | default([inventory_hostname]) | map('extract', hostvars)
+         | map(attribute='paxoskv_witness', default=false) | map('bool') | select | list }}
+
 - name: Decide whose data a new node in physical mode keeps
   when: paxoskv_physical | bool and not paxoskv_own_settings
   block:
