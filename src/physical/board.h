@@ -16,6 +16,10 @@
  *	 login_prober.c		makes the logins that a failover and the relay would need, at each other voter
  *	 access.c			decides from their results which nodes the others could follow
  *	 receiver.c			the WAL receiver's connection, and the fence
+ *	 stored_wal.c		the WAL that a voter without data receives and acknowledges
+ *	 fetch.c			appends another member's WAL before an election
+ *	 wal_transfer.c		carries that WAL between the consensus workers
+ *	 wal_writer.c		writes stored and fetched WAL into segment files
  *	 replay.c			clears the way for replay, and estimates and limits its backlog
  *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
  *	 reserve.c			keeps WAL senders and a replication slot available for the members
@@ -31,7 +35,7 @@
  *	 freshness.c		proves that this node has all acknowledged commits, and bounds how far it is behind
  *	 postmaster.c		starts every server as a standby, and restarts it under the same process ID
  *	 member_guard.c		keeps the data from being used or changed outside the cluster
- *	 local_wal.c		finds a former primary's recovery point
+ *	 local_wal.c		finds the end of the WAL in a directory, and a former primary's recovery point
  *	 node_file.c		what a node remembers about its own data
  *	 rejoin.c			replaces the data directory with a clone
  *	 copy_checker.c		compares this node's data with that of the others
@@ -63,11 +67,14 @@ typedef enum Mailbox
 	MAILBOXES
 } Mailbox;
 
-/* U3: lets the WAL receiver connect once, to the primary of that term. */
+/* U3: lets the WAL receiver leave its parked state once, in that term. */
 typedef struct Permit
 {
-	uint64 term; /* 0 if there is none */
-	struct wal_position reach;
+	uint64 term;                /* 0 if there is none */
+	enum steward_action action; /* ACTION_FOLLOW, ACTION_STORE or ACTION_FETCH */
+	struct wal_position reach;  /* of the data */
+	uint32 donor_id;
+	bool has_lost_wal;
 } Permit;
 
 /* U42: an answer of the primary, which also counts for all earlier pings. */
@@ -95,6 +102,29 @@ typedef struct ReceiverBoard
 	struct wal_position stored; /* see struct steward_facts */
 } ReceiverBoard;
 
+#define FILE_PART_NAME_BYTES 28
+#define TRANSFER_BYTES (256 * 1024)
+
+/* A part of a WAL segment or of a timeline history file. */
+typedef struct FilePart
+{
+	bool is_stored; /* it is in STORED_WAL, and not in pg_wal */
+	uint32 offset;
+	uint32 length; /* at most */
+	char name[FILE_PART_NAME_BYTES];
+} FilePart;
+
+/* See wal_transfer.c.  The WAL receiver writes requests, and the consensus worker answers them, under the lock of the PrimaryBoard. */
+typedef struct TransferBoard
+{
+	uint64 number;
+	uint32 donor_id;
+	FilePart part;
+	enum job_state state;
+	uint32 length;
+	char bytes[TRANSFER_BYTES];
+} TransferBoard;
+
 /* See freshness.c. */
 typedef struct FreshnessBoard
 {
@@ -113,6 +143,7 @@ typedef struct Sender
 {
 	uint32 node_id; /* 0 if the entry is free */
 	pid_t pid;
+	bool is_stored; /* U48: its node has no data to compare or to take over with */
 } Sender;
 
 typedef struct SendersBoard
@@ -157,6 +188,9 @@ typedef struct PhysicalBoard
 	pg_atomic_uint64 clone_lacks_bytes;
 	pg_atomic_uint32 clone_needs_room; /* see struct steward_facts */
 
+	/* Written by the WAL receiver. */
+	pg_atomic_uint32 is_out_of_room; /* U49 */
+
 	/* Written by the startup process. */
 	pg_atomic_uint32 replay_procno; /* NO_PROC until replay has begun */
 
@@ -184,6 +218,7 @@ typedef struct PhysicalBoard
 	SendersBoard senders;
 	FreshnessBoard freshness;
 	CopyBoard copy;
+	TransferBoard transfer;
 } PhysicalBoard;
 
 extern PhysicalBoard *physical_board;

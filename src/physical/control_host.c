@@ -20,6 +20,7 @@
 #include "libs/command/policy.h"
 #include "physical/board.h"
 #include "physical/control_host.h"
+#include "physical/wal_transfer.h"
 #include "store/consensus/consensus.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -33,6 +34,7 @@
 #define TRAILER_BYTES 16
 #define FETCH_RETRY_MS 250
 #define STREAM_TIMEOUT_MS 5000
+#define TRANSFER_POLL_MS 5
 #define COMMAND_BYTES_MAX 2048
 
 typedef struct Copy
@@ -58,6 +60,7 @@ struct ControlHost
 	uint64 stream_until_ms[2]; /* by enum transport_stream; 0 if it is not open */
 	uint64 fetch_due_ms;
 	uint32 n_fetches;
+	bool transfers_wal;
 };
 
 /* ---------------------------------------------------------------- the format */
@@ -346,6 +349,8 @@ static void stream_open(void *context, enum transport_stream which, uint32 node_
 	ConsensusWorker *consensus = context;
 	uint8 request[REQUEST_BYTES] = REQUEST_MAGIC;
 
+	if (wal_transfer_on_open(consensus->transport, which))
+		return;
 	consensus->control->stream_until_ms[which] = consensus->now_ms + STREAM_TIMEOUT_MS;
 	put_u64(request + strlen(REQUEST_MAGIC), wanted_slot(consensus));
 	if (which == STREAM_DIALED)
@@ -359,7 +364,13 @@ static bool stream_bytes(void *context, enum transport_stream which, const uint8
 	ConsensusWorker *consensus = context;
 	const Copy *base = &consensus->control->base;
 	uint8 chunk[SNAPSHOT_CHUNK_HEADER_BYTES + sizeof(refusal) - 1];
+	bool is_taken;
 
+	if (wal_transfer_on_bytes(consensus->transport, which, bytes, length, &is_taken))
+	{
+		consensus->control->stream_until_ms[which] = 0;
+		return is_taken;
+	}
 	if (which == STREAM_DIALED)
 		install(consensus, bytes, length);
 	if (length != REQUEST_BYTES || memcmp(bytes, REQUEST_MAGIC, strlen(REQUEST_MAGIC)) != 0)
@@ -378,6 +389,7 @@ static bool stream_bytes(void *context, enum transport_stream which, const uint8
 static void stream_end(void *context, enum transport_stream which, const char *reason)
 {
 	((ConsensusWorker *) context)->control->stream_until_ms[which] = 0;
+	wal_transfer_on_end(which);
 }
 
 /* ---------------------------------------------------------------- the loop */
@@ -410,6 +422,8 @@ static void step(ConsensusWorker *consensus)
 	if (needs_base(consensus) && host->stream_until_ms[STREAM_DIALED] == 0 &&
 		consensus->now_ms >= host->fetch_due_ms)
 		fetch(consensus);
+	host->transfers_wal =
+		consensus->transport != NULL && wal_transfer_step(consensus->transport, consensus->now_ms);
 	if (is_save_due(consensus))
 		(void) save(consensus, &host->base);
 }
@@ -420,6 +434,8 @@ static uint64 next_deadline(ConsensusWorker *consensus)
 
 	if (consensus->core != NULL && consensus->control->folded > consensus->applied)
 		return 0;
+	if (consensus->control->transfers_wal)
+		return consensus->now_ms + TRANSFER_POLL_MS;
 	return consensus->core == NULL || needs_base(consensus) || until_ms[0] != 0 || until_ms[1] != 0
 			   ? consensus->now_ms + FETCH_RETRY_MS / 5
 			   : UINT64_MAX;

@@ -14,6 +14,7 @@
 #include "physical/copy_verdict.h"
 #include "physical/initial_sizes.h"
 #include "store/shared/clock.h"
+#include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
 #define TURN_MS 100
@@ -31,6 +32,7 @@ typedef struct CopyChecker
 	uint64 term; /* of the last comparison */
 	uint64 due_ms;
 	int n_failures;
+	uint64 stored_ms; /* when a node first stored this one's WAL, or 0 */
 } CopyChecker;
 
 /* Returns the IDs of the nodes whose WAL is certain to be of this node's history. */
@@ -44,7 +46,7 @@ static List *find_peers(const struct control *control)
 	if (!control->is_established || !physical_is_current(control))
 		return NIL;
 	SpinLockAcquire(&physical_board->receiver.mutex);
-	is_streaming = physical_board->receiver.is_streaming;
+	is_streaming = physical_board->receiver.is_streaming && !physical_board->receiver.is_storing;
 	SpinLockRelease(&physical_board->receiver.mutex);
 	if (RecoveryInProgress() && is_streaming && GetXLogReplayRecPtr(&timeline) != 0 &&
 		timeline == control->term)
@@ -53,9 +55,23 @@ static List *find_peers(const struct control *control)
 	senders = physical_board->senders;
 	SpinLockRelease(&physical_board->senders.mutex);
 	for (int i = 0; i < PAXOS_MAX_MEMBERS && senders.term == control->term; i++)
-		if (senders.senders[i].node_id != 0)
+		if (senders.senders[i].node_id != 0 && !senders.senders[i].is_stored)
 			peers = lappend_oid(peers, senders.senders[i].node_id);
 	return peers;
+}
+
+/* U48: a primary that only voters without data follow has nobody to compare with, but a standby may be about to connect. */
+static bool has_waited_for_standby(CopyChecker *checker)
+{
+	bool is_stored = false;
+
+	SpinLockAcquire(&physical_board->senders.mutex);
+	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+		is_stored |= physical_board->senders.senders[i].is_stored;
+	SpinLockRelease(&physical_board->senders.mutex);
+	if (is_stored && checker->stored_ms == 0)
+		checker->stored_ms = clock_ms();
+	return is_stored && clock_ms() > checker->stored_ms + (ATTEMPTS_MAX - 1) * RETRY_MS;
 }
 
 /* Returns the first result that has a finding, or else one that has a failure. */
@@ -115,6 +131,8 @@ static long take_turn(void *state, bool has_new_settings)
 	copy_reread_verdict();
 	if ((peers = copy_is_incomplete() ? NIL : find_peers(control)) == NIL)
 	{
+		if (paxoskv_witness || has_waited_for_standby(checker))
+			copy_note_checked();
 		if (is_wanted)
 			copy_end_wait(0);
 	}

@@ -6,6 +6,7 @@
 
 #include "postgres.h"
 
+#include "access/xlog_internal.h"
 #include "nodes/pg_list.h"
 #include "physical/redo.h"
 
@@ -17,6 +18,8 @@
 #define WAL_STAGE XLOGDIR "/" INNER_STAGE
 /* U26: segments from before the last clone.  In pg_wal itself, the gap after them would stop the WAL summarizer. */
 #define UNARCHIVED_WAL XLOGDIR "/pgsql_tmp_unarchived"
+/* U48: the WAL that the node has stored without replaying it. */
+#define STORED_WAL XLOGDIR "/pgsql_tmp_stored"
 /* Has a link to each stage of a clone in a tablespace, because this node may not know of those tablespaces otherwise. */
 #define CLONE_LINKS NODE_DIRECTORY "/clone"
 

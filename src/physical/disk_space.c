@@ -254,12 +254,18 @@ static bool watch_archive(void)
 	uint64 reserve = primary_reserve();
 	uint64 available = wal_room();
 	bool is_out = archived != 0 && available < reserve && end > archived + standby_reserve() / 2;
+	const struct control *control = physical_read_control();
+	bool is_witness_full = control_lacks_room(control, physical_live_places(control));
+	uint32 refuses = is_out || is_witness_full;
 
-	if (pg_atomic_exchange_u32(&physical_board->refuses_writes, is_out) != (uint32) is_out)
-		ereport(LOG,
-				(is_out
-					 ? errmsg("paxoskv is refusing writes, because unarchived WAL has nearly filled the disk")
-					 : errmsg("paxoskv is accepting writes again")));
+	pg_atomic_write_u32(&paxos_shared->state.vitals.is_witness_full, is_witness_full);
+	if (pg_atomic_exchange_u32(&physical_board->refuses_writes, refuses) != refuses)
+		ereport(
+			LOG,
+			(is_out ? errmsg("paxoskv is refusing writes, because unarchived WAL has nearly filled the disk")
+			 : refuses
+				 ? errmsg("paxoskv is refusing writes, because WAL has nearly filled the disk of a witness")
+				 : errmsg("paxoskv is accepting writes again")));
 	pg_atomic_write_u64(&paxos_shared->state.vitals.archive_left_s,
 						archived != 0 ? estimate_time_left(archived, end, available - Min(available, reserve))
 									  : 0);
@@ -269,6 +275,25 @@ static bool watch_archive(void)
 bool disk_refuses_writes(void)
 {
 	return pg_atomic_read_u32(&physical_board->refuses_writes) != 0;
+}
+
+/* ---------------------------------------------------------------- stored WAL */
+
+bool disk_is_low_for_storing(void)
+{
+	return disk_room(XLOGDIR) < 2 * primary_reserve();
+}
+
+/* The node stops well after the primary has, and still leaves room for its log. */
+bool disk_watch_storing(XLogRecPtr start, XLogRecPtr end)
+{
+	uint64 reserve = primary_reserve();
+	uint64 room = disk_room(XLOGDIR);
+	uint64 left_s = estimate_time_left(start, end, room - Min(room, reserve));
+
+	pg_atomic_write_u64(&paxos_shared->state.vitals.archive_left_s, left_s);
+	pg_atomic_write_u32(&physical_board->is_out_of_room, room < reserve);
+	return room >= reserve / 3;
 }
 
 /* ---------------------------------------------------------------- data */

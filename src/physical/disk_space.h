@@ -25,7 +25,11 @@ extern uint64 disk_shortage(void);
 extern uint64 disk_lacks_wal_bytes(void);
 /* Unless there is enough space, removes the WAL that neither a slot nor a recovery from "redo" needs. */
 extern void disk_free_wal(XLogRecPtr redo);
-/* Whether this is the primary, and the archive's backlog has used up the space. */
+/* U49: whether stored WAL should be trimmed as far as it may be. */
+extern bool disk_is_low_for_storing(void);
+/* U49: publishes how much room is left for stored WAL, which is kept between those positions.  Returns whether more may be written. */
+extern bool disk_watch_storing(XLogRecPtr start, XLogRecPtr end);
+/* Whether this is the primary, and the archive's backlog has used up the space, or stored WAL that of a voter on which it depends. */
 extern bool disk_refuses_writes(void);
 
 /* A part of a clone, and the directory that would receive it. */

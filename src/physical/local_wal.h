@@ -12,6 +12,8 @@
 
 /* Returns a reader of the files in pg_wal that belong to this timeline history. */
 extern XLogReaderState *local_wal_begin_reading(List *history, XLogRecPtr start);
+/* Returns the end of the WAL in that directory, which is durable then, or 0 if no record begins in that segment. */
+extern XLogRecPtr local_wal_find_end(const char *directory, List *history, XLogSegNo segment);
 /* The server's own copy of pg_control, in shared memory. */
 extern ControlFileData *local_wal_control_file(void);
 /* Whenever shared memory is created: gives a former primary the minimum recovery point that a standby would have. */

@@ -176,7 +176,8 @@ static const char *find_outside_change(void)
 	bool is_intact;
 	const ControlFileData *file = get_controlfile(DataDir, &is_intact);
 
-	if (node_file->is_disowned || node_file->acknowledged.timeline == 0)
+	if (node_file->is_disowned || node_file->acknowledged.timeline == 0 ||
+		node_file_role() == ROLE_WITHOUT_DATA)
 		return NULL;
 	if (!file->wal_log_hints)
 		return "Its WAL has been reset, or the server has run without paxoskv.";

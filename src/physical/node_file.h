@@ -30,7 +30,8 @@ typedef enum NodeRole
 	ROLE_UNKNOWN,
 	ROLE_STANDBY,
 	ROLE_PROMOTING, /* PostgreSQL may have removed standby.signal */
-	ROLE_PRIMARY
+	ROLE_PRIMARY,
+	ROLE_WITHOUT_DATA /* U48: its database is not the cluster's, so "acknowledged" does not refer to that */
 } NodeRole;
 
 /* Everything before "reserved" lies in one disk sector. */

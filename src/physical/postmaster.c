@@ -400,6 +400,17 @@ static void override_settings(void)
 		(void) raise_resources(false);
 }
 
+/* U48: a setting that has reached the wrong node must not cost the cluster a copy of its data. */
+static void check_witness_setting(void)
+{
+	if (!paxoskv_witness || !has_had_wal() || node_file->is_disowned || node_file_role() == ROLE_WITHOUT_DATA)
+		return;
+	ereport(WARNING, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					  errmsg("ignoring paxoskv.witness, because this node has the cluster's data"),
+					  errhint("Remove that setting, or replace this node with an empty server.")));
+	override("paxoskv.witness", "off");
+}
+
 /* ---------------------------------------------------------------- starting */
 
 /* U15: the postmaster holds its lock file, and has started nothing.  But it has read pg_control, so it must start over afterwards. */
@@ -503,6 +514,7 @@ void postmaster_start(void)
 	if (node_file->phase != REJOIN_NONE)
 		rejoin();
 	override_settings();
+	check_witness_setting();
 	prepare_restarts();
 	restarts->has_run = getenv(RESTARTED) != NULL;
 	hold_recovery_for_tablespace();

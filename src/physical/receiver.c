@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
@@ -21,12 +23,15 @@
 
 #include "base/host_port.h"
 #include "base/log_limit.h"
+#include "base/physical_files.h"
 #include "pg_compat.h"
 #include "physical/board.h"
 #include "physical/decoding.h"
+#include "physical/fetch.h"
 #include "physical/node_file.h"
 #include "physical/receiver.h"
 #include "physical/senders.h"
+#include "physical/stored_wal.h"
 #include "physical/timelines.h"
 #include "physical/term/term.h"
 #include "store/client/replies.h"
@@ -42,9 +47,7 @@
 #define READ_BYTES (256 * 1024)
 /* The messages of the streaming replication protocol.  The last byte of a keepalive or a status update asks for the other. */
 #define COPY_BOTH 'W'
-#define WAL_DATA 'w'
 #define KEEPALIVE 'k'
-#define STATUS_UPDATE 'r'
 #define WAL_END_OFFSET 1
 #define FLUSHED_OFFSET 9
 #define FEEDBACK 'h'
@@ -53,6 +56,8 @@
 struct WalReceiverConn
 {
 	Link link;
+	MemoryContext memory; /* of the login */
+	bool is_storing;
 	const struct control *control;
 	uint64 n_fences;
 	Reply reply;
@@ -80,7 +85,7 @@ static XLogRecPtr get_lsn(const char *bytes)
 
 /* ---------------------------------------------------------------- connecting */
 
-static bool is_fenced(void)
+bool receiver_is_fenced(void)
 {
 	bool fenced;
 
@@ -91,21 +96,24 @@ static bool is_fenced(void)
 	return fenced;
 }
 
+bool receiver_await_socket(int awaited, long ms)
+{
+	int events = WaitLatchOrSocket(MyLatch, awaited | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+								   connection.link.socket, ms, WAIT_EVENT_LIBPQWALRECEIVER_RECEIVE);
+
+	ResetLatch(MyLatch);
+	return (events & awaited) != 0;
+}
+
 static bool await(Link *link)
 {
-	while (!is_fenced())
-	{
-		int events = WaitLatchOrSocket(MyLatch, link->awaited | WL_LATCH_SET | WL_EXIT_ON_PM_DEATH,
-									   link->socket, -1, WAIT_EVENT_LIBPQWALRECEIVER_RECEIVE);
-
-		ResetLatch(MyLatch);
-		if ((events & link->awaited) != 0)
+	while (!receiver_is_fenced())
+		if (receiver_await_socket(link->awaited, RETRY_MAX_MS))
 			return true;
-	}
 	return link_fail(link, "That node did not answer.");
 }
 
-static void pause_for(long ms)
+void receiver_pause(long ms)
 {
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,
 					 WAIT_EVENT_WAL_RECEIVER_WAIT_START);
@@ -132,7 +140,7 @@ static Permit park(void)
 			return permit;
 		if (!was_parked)
 			primary_wake_steward();
-		pause_for(RETRY_MAX_MS);
+		receiver_pause(RETRY_MAX_MS);
 	}
 }
 
@@ -142,8 +150,11 @@ static void report_failure(void)
 	const Link *link = &connection.link;
 
 	SpinLockAcquire(&board->mutex);
-	board->verdict = connection.reply.verdict;
-	board->verdict_term = connection.control->term;
+	if (!connection.is_storing)
+	{
+		board->verdict = connection.reply.verdict;
+		board->verdict_term = connection.control->term;
+	}
 	SpinLockRelease(&board->mutex);
 	primary_set_trouble(psprintf("This node could not stream WAL from node %u. %s",
 								 connection.control->primary_id, link->failure));
@@ -156,11 +167,12 @@ static void report_failure(void)
 }
 
 /* Keeps trying until it has logged in, the primary has refused its WAL, or the steward has fenced it. */
-static bool log_in(Permit permit, MemoryContext memory)
+static bool log_in(Permit permit)
 {
-	for (long pause_ms = RETRY_MIN_MS; !is_fenced(); pause_ms = Min(2 * pause_ms, RETRY_MAX_MS))
+	for (long pause_ms = RETRY_MIN_MS; !receiver_is_fenced(); pause_ms = Min(2 * pause_ms, RETRY_MAX_MS))
 	{
-		MemoryContextReset(memory);
+		MemoryContextSwitchTo(connection.memory);
+		MemoryContextReset(connection.memory);
 		connection.control = physical_read_control();
 		connection.link = (Link){.await = await};
 		connection.reply = (Reply){0};
@@ -173,18 +185,36 @@ static bool log_in(Permit permit, MemoryContext memory)
 		report_failure();
 		if (connection.reply.verdict != VERDICT_NONE)
 			return false;
-		for (uint64 due = clock_ms() + (uint64) pause_ms; request_time_left(due) > 0 && !is_fenced();)
-			pause_for(request_time_left(due));
+		for (uint64 due = clock_ms() + (uint64) pause_ms;
+			 request_time_left(due) > 0 && !receiver_is_fenced();)
+			receiver_pause(request_time_left(due));
 	}
 	return false;
 }
 
 /* The startup process launches another receiver. */
-pg_noreturn static void fail(void)
+void receiver_fail(void)
 {
-	if (!is_fenced())
+	if (!receiver_is_fenced())
 		report_failure();
+	/* No verdict keeps the next one from asking again at once. */
+	for (uint64 due = clock_ms() + RETRY_MAX_MS; connection.is_storing &&
+												 connection.reply.verdict != VERDICT_NONE &&
+												 request_time_left(due) > 0 && !receiver_is_fenced();)
+		receiver_pause(request_time_left(due));
 	proc_exit(0);
+}
+
+void receiver_log_in(Permit permit)
+{
+	if (connection.is_storing)
+		link_close(&connection.link);
+	connection.is_storing = true;
+	connection.is_drained = false;
+	resetStringInfo(&connection.input);
+	permit.reach = (struct wal_position){(uint32) permit.term, 0};
+	if (!log_in(permit))
+		proc_exit(0);
 }
 
 static char *describe_connection(WalReceiverConn *unused)
@@ -221,7 +251,7 @@ static bool read_more(void)
 	enlargeStringInfo(input, READ_BYTES);
 	n = link_read(&connection.link, input->data + input->len, READ_BYTES);
 	if (n < 0 && !link_fail(&connection.link, "That node closed the connection."))
-		fail();
+		receiver_fail();
 	input->len += (int) n;
 	connection.is_drained = n > 0 && n < READ_BYTES && connection.link.ssl == NULL;
 	return n > 0;
@@ -252,8 +282,8 @@ static char read_message(StringInfo body)
 
 /* ---------------------------------------------------------------- commands */
 
-/* Returns the reply's last value, or NULL.  *type is the message that has ended the reply. */
-static char *read_value(char *type)
+/* *type is the message that has ended the reply. */
+static List *read_values(char *type)
 {
 	List *values = NIL;
 	StringInfoData body;
@@ -262,16 +292,51 @@ static char *read_value(char *type)
 	while ((*type = read_message(&body)) != REPLY_READY_FOR_QUERY && *type != COPY_BOTH)
 		if (*type == 0 ? !await(&connection.link)
 					   : !senders_take_message(&connection.link, *type, &body, &connection.reply))
-			fail();
+			receiver_fail();
 	connection.reply.values = NULL;
-	return values != NIL ? llast(values) : NULL;
+	return values;
 }
 
-static char *run_command(const char *command, char *type)
+static List *run_command(const char *command, char *type)
 {
 	if (!link_send(&connection.link, 'Q', command, (int) strlen(command) + 1))
-		fail();
-	return read_value(type);
+		receiver_fail();
+	return read_values(type);
+}
+
+List *receiver_query(const char *command)
+{
+	char type;
+	List *values = run_command(command, &type);
+
+	if (values == NIL)
+		elog(ERROR, "the primary has sent no result for \"%s\"", command);
+	return values;
+}
+
+void receiver_note_progress(void)
+{
+	uint64 now_ms = boot_clock_ms();
+
+	SpinLockAcquire(&board->mutex);
+	board->received_ms = now_ms;
+	SpinLockRelease(&board->mutex);
+}
+
+/* Returns NULL if that timeline ends there. */
+Link *receiver_start_stream(XLogRecPtr start, TimeLineID timeline)
+{
+	char type;
+
+	(void) run_command(psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(start), timeline),
+					   &type);
+	receiver_note_progress();
+	SpinLockAcquire(&board->mutex);
+	board->is_streaming = true;
+	board->is_storing = connection.is_storing;
+	SpinLockRelease(&board->mutex);
+	primary_set_trouble("");
+	return type != REPLY_READY_FOR_QUERY ? &connection.link : NULL;
 }
 
 /* The primary has admitted this node to the term, so it has the cluster's data, and writes on the term's timeline. */
@@ -285,11 +350,7 @@ static char *identify_system(WalReceiverConn *unused, TimeLineID *timeline)
 static void read_history(WalReceiverConn *unused, TimeLineID timeline, char **name, char **content,
 						 int *length)
 {
-	char type;
-
-	*content = run_command(psprintf("TIMELINE_HISTORY " UINT64_FORMAT, connection.control->term), &type);
-	if (*content == NULL)
-		elog(ERROR, "the primary has sent no timeline history");
+	*content = llast(receiver_query(psprintf("TIMELINE_HISTORY " UINT64_FORMAT, connection.control->term)));
 	if (timeline != connection.control->term)
 		*content = timelines_derive_history(*content, timeline);
 	*length = (int) strlen(*content);
@@ -308,19 +369,10 @@ static bool start_streaming(WalReceiverConn *unused, const WalRcvStreamOptions *
 		replayed != InvalidXLogRecPtr
 			? Min(options->startpoint, replayed - XLogSegmentOffset(replayed, wal_segment_size))
 			: options->startpoint;
-	char type;
 
 	connection.start = (struct wal_position){options->proto.physical.startpointTLI, replayed};
-	(void) run_command(
-		psprintf("START_REPLICATION %X/%X TIMELINE %u", LSN_FORMAT_ARGS(start), connection.start.timeline),
-		&type);
 	connection.n_asked = connection.n_answered = connection.ping = 0;
-	SpinLockAcquire(&board->mutex);
-	board->is_streaming = true;
-	board->received_ms = boot_clock_ms();
-	SpinLockRelease(&board->mutex);
-	primary_set_trouble("");
-	return type != REPLY_READY_FOR_QUERY;
+	return receiver_start_stream(start, connection.start.timeline) != NULL;
 }
 
 /* Naming the newest timeline makes the receiver fetch all history files at once. */
@@ -329,8 +381,8 @@ static void end_streaming(WalReceiverConn *unused, TimeLineID *next)
 	char type;
 
 	if (!link_send(&connection.link, 'c', "", 0))
-		fail();
-	(void) read_value(&type);
+		receiver_fail();
+	(void) read_values(&type);
 	*next = (TimeLineID) connection.control->term;
 }
 
@@ -403,24 +455,31 @@ static void follow_readers(void)
 	SetLatch(MyLatch);
 }
 
+char receiver_read_stream(StringInfo body)
+{
+	char type;
+
+	if (receiver_is_fenced())
+		proc_exit(0);
+	while ((type = read_message(body)) != 0 && type != 'd' && type != 'c')
+	{
+		/* The primary ends the stream this way when it shuts down. */
+		if (type == REPLY_COMMAND_COMPLETE)
+			proc_exit(0);
+		if (!senders_take_message(&connection.link, type, body, &connection.reply))
+			receiver_fail();
+	}
+	return type;
+}
+
 static int receive(WalReceiverConn *unused, char **bytes, pgsocket *socket)
 {
 	StringInfoData body;
 	char type;
 
 	*socket = connection.link.socket;
-	if (is_fenced())
-		proc_exit(0);
 	follow_readers();
-	while ((type = read_message(&body)) != 0 && type != 'd' && type != 'c')
-	{
-		/* The primary ends the stream this way when it shuts down. */
-		if (type == REPLY_COMMAND_COMPLETE)
-			proc_exit(0);
-		if (!senders_take_message(&connection.link, type, &body, &connection.reply))
-			fail();
-	}
-	if (type != 'd')
+	if ((type = receiver_read_stream(&body)) != 'd')
 		return type == 0 ? 0 : -1;
 	note_message(&body);
 	*bytes = body.data;
@@ -445,12 +504,15 @@ static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 		XLogRecPtr flushed = get_lsn(bytes + FLUSHED_OFFSET);
 
 		if (flushed > connection.start.lsn && flushed % XLOG_BLCKSZ != 0)
+		{
 			node_file_note((struct wal_position){connection.start.timeline, flushed});
+			stored_wal_drop_behind((struct wal_position){connection.start.timeline, flushed});
+		}
 		add_ping(&message[HEADER_BYTES + length - 1]);
 	}
 	/* An exiting receiver must not wait for anything. */
 	if (!proc_exit_inprogress && !link_send_bytes(&connection.link, message, HEADER_BYTES + length))
-		fail();
+		receiver_fail();
 }
 
 /* ---------------------------------------------------------------- taking over the receiver */
@@ -459,7 +521,7 @@ static void detach(int code, Datum argument)
 {
 	SpinLockAcquire(&board->mutex);
 	board->procno = NO_PROC;
-	board->is_parked = board->is_streaming = false;
+	board->is_parked = board->is_streaming = board->is_storing = false;
 	SpinLockRelease(&board->mutex);
 }
 
@@ -468,6 +530,29 @@ static void refuse_unknown_call(void)
 	ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					errmsg("paxoskv cannot run physical mode on this version of PostgreSQL"),
 					errdetail("The WAL receiver has called a function that paxoskv does not provide.")));
+}
+
+/* Only a permit to follow leads back to PostgreSQL's own code. */
+static void obey_permits(void)
+{
+	struct wal_position replayed;
+
+	stored_wal_find_end();
+	replayed.lsn = GetXLogReplayRecPtr(&replayed.timeline);
+	if (node_file_role() != ROLE_WITHOUT_DATA && access(REPLACE_SIGNAL_FILE, F_OK) != 0 &&
+		!node_file->is_disowned)
+		stored_wal_drop_behind(replayed);
+	for (;;)
+	{
+		Permit permit = park();
+
+		if (permit.action == ACTION_STORE)
+			stored_wal_receive(permit);
+		if (permit.action == ACTION_FETCH)
+			fetch_wal(permit);
+		if (log_in(permit))
+			return;
+	}
 }
 
 /* The workers of subscriptions use the same table. */
@@ -483,7 +568,6 @@ static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_
 												 .walrcv_receive = receive,
 												 .walrcv_send = send_message,
 												 .walrcv_disconnect = disconnect};
-	MemoryContext memory;
 
 	if (MyBackendType != B_WAL_RECEIVER)
 		return next_connect(conninfo, COMPAT_CONNECT_ARGUMENTS, name, error);
@@ -498,10 +582,10 @@ static WalReceiverConn *connect_to_primary(const char *conninfo, COMPAT_CONNECT_
 	board->procno = compat_my_procno();
 	SpinLockRelease(&board->mutex);
 	initStringInfo(&connection.input);
-	memory = AllocSetContextCreate(TopMemoryContext, "paxoskv WAL receiver", ALLOCSET_DEFAULT_SIZES);
-	MemoryContextSwitchTo(memory);
-	while (!log_in(park(), memory))
-		continue;
+	connection.memory =
+		AllocSetContextCreate(TopMemoryContext, "paxoskv WAL receiver", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(connection.memory);
+	obey_permits();
 	return &connection;
 }
 
@@ -531,12 +615,12 @@ void receiver_fence(void)
 	shmem_wake_proc(procno);
 }
 
-void receiver_follow(uint64 term, struct wal_position reach)
+void receiver_permit(Permit permit)
 {
 	int procno;
 
 	SpinLockAcquire(&board->mutex);
-	board->permit = (Permit){term, reach};
+	board->permit = permit;
 	procno = board->procno;
 	SpinLockRelease(&board->mutex);
 	shmem_wake_proc(procno);
@@ -551,6 +635,7 @@ bool receiver_describe(struct steward_facts *facts)
 	SpinLockRelease(&board->mutex);
 	facts->verdict = copy.verdict_term == facts->control->term ? copy.verdict : VERDICT_NONE;
 	facts->is_streaming = copy.is_streaming;
+	facts->stored = copy.stored;
 	facts->received.lsn = GetWalRcvFlushRecPtr(NULL, &facts->received.timeline);
 	/* A slow or full disk here is no reason to blame the primary. */
 	facts->received_ms =

@@ -449,6 +449,7 @@ void rejoin_forget_cluster(void)
 	file_remove_tree(NODE_DIRECTORY);
 	remove_stage();
 	file_remove_tree(UNARCHIVED_WAL);
+	file_remove_tree(STORED_WAL);
 	file_remove_tree(RESTORED_FILE);
 }
 

@@ -11,6 +11,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/timeline.h"
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
@@ -41,7 +42,7 @@
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
-/* The version, the term, the store ID, and the position from which to stream, whose timeline is 0 for a copy. */
+/* The version, the term, the store ID, and the position of the data.  Its timeline is 0 for a copy, and its LSN is 0 for storing. */
 #define REQUEST_FORMAT(store) "1 %llu " store " %u %llu"
 #define STORE_DIGITS (2 * sizeof(struct paxos_id))
 /* Only other nodes get these.  The second one is also PostgreSQL's, for a WAL segment that has been removed. */
@@ -195,7 +196,7 @@ static bool is_admitted(const SendersBoard *board, uint32 node_id)
 }
 
 /* Two senders of one node would count twice, so this terminates the older one and fails. */
-static bool try_take_entry(uint64 term, uint32 node_id)
+static bool try_take_entry(uint64 term, uint32 node_id, bool is_stored)
 {
 	SendersBoard *board = &physical_board->senders;
 	Sender *entry = NULL;
@@ -215,7 +216,7 @@ static bool try_take_entry(uint64 term, uint32 node_id)
 	if (older != 0 || board->term != term || !is_admitted(board, node_id))
 		entry = NULL;
 	if (entry != NULL)
-		*entry = (Sender){node_id, MyProcPid};
+		*entry = (Sender){node_id, MyProcPid, is_stored};
 	SpinLockRelease(&board->mutex);
 	if (older != 0)
 		(void) kill(older, SIGTERM);
@@ -235,8 +236,10 @@ static bool try_take_entry(uint64 term, uint32 node_id)
 static void check_prefix(uint32 node_id, struct wal_position reach)
 {
 	const char *code = SQLSTATE_DIVERGED;
+	List *history = readTimeLineHistory(GetWALInsertionTimeLine());
 
-	if (!timelines_contain(reach))
+	if (!timelines_contain(history, reach) ||
+		(reach.timeline == GetWALInsertionTimeLine() && reach.lsn > GetXLogInsertRecPtr()))
 		ereport(FATAL,
 				(errcode(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
 				 errmsg("the WAL of node %u has diverged from the primary's", node_id),
@@ -317,7 +320,7 @@ static void check_request(uint32 node_id, const char *request)
 	if (reach.timeline != 0)
 	{
 		check_prefix(node_id, reach);
-		while (!try_take_entry(term, node_id))
+		while (!try_take_entry(term, node_id, reach.lsn == 0))
 			pause_or_refuse(term, deadline);
 	}
 	else if (am_walsender)

@@ -79,8 +79,8 @@ static bool is_exempt(const PlannedStmt *plan)
 	if (is_application || plan == NULL || plan->commandType != CMD_SELECT || plan->hasModifyingCTE ||
 		primary_is_routed_session() || !has_privs_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
 		return false;
-	/* A dump, which empties the search path, would succeed on the empty database of a node that has discarded its data. */
-	if (node_file->is_disowned && namespace_search_path[0] == '\0')
+	/* A dump, which empties the search path, would succeed on the empty database of a witness, or of a node that has discarded its data. */
+	if ((paxoskv_witness || node_file->is_disowned) && namespace_search_path[0] == '\0')
 		return false;
 	foreach (cell, plan->rtable)
 		if (is_users_relation(lfirst_node(RangeTblEntry, cell)->relid))

@@ -20,10 +20,12 @@
 #include "replication/walreceiver.h"
 #include "storage/ipc.h"
 
+#include "libs/command/version.h"
 #include "physical/access.h"
 #include "physical/archiving.h"
 #include "physical/board.h"
 #include "physical/copy_verdict.h"
+#include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/local_wal.h"
 #include "physical/member_guard.h"
@@ -68,6 +70,7 @@ typedef struct StewardWorker
 	uint64 stopping_ms;  /* since when the server has been shutting down, or 0 */
 	char explained[256]; /* the last obstacle that was logged */
 
+	bool has_parked;
 	pid_t clone_job; /* positive while one is running */
 	enum job_state clone;
 
@@ -81,6 +84,11 @@ typedef struct StewardWorker
 } StewardWorker;
 
 /* ---------------------------------------------------------------- facts */
+
+static bool is_replaceable(void)
+{
+	return paxoskv_witness || node_file->is_disowned || access(REPLACE_SIGNAL_FILE, F_OK) == 0;
+}
 
 /* Nothing moves while the receiver is parked. */
 static void take_stock(StewardWorker *worker)
@@ -98,8 +106,7 @@ static void take_stock(StewardWorker *worker)
 								.replayed = worker->facts.position,
 								.acknowledged = node_file->acknowledged,
 								.excused = node_file->excused,
-								.is_replaceable =
-									node_file->is_disowned || access(REPLACE_SIGNAL_FILE, F_OK) == 0};
+								.is_replaceable = is_replaceable()};
 	stock->needed = position_max(stock->replayed,
 								 (struct wal_position){file->minRecoveryPointTLI, file->minRecoveryPoint});
 	stock->needed = position_max(
@@ -125,12 +132,30 @@ static void watch_clone(StewardWorker *worker)
 {
 	int status;
 
+	/* An ordinary injection point would suspend this node's reports too. */
+	if (strstr(paxoskv_suspend_at, "clone_staged") != NULL)
+		return;
 	for (pid_t child; (child = waitpid(-1, &status, WNOHANG)) > 0;)
 		if (child == worker->clone_job)
 		{
 			worker->clone = status == 0 ? JOB_DONE : JOB_FAILED;
 			worker->clone_job = 0;
 		}
+}
+
+/* U51: the postmaster has made the end of a former primary's WAL its minimum recovery point. */
+static struct wal_position find_unreplayed(const struct control *control)
+{
+	const ControlFileData *file = local_wal_control_file();
+	struct wal_position end;
+
+	LWLockAcquire(ControlFileLock, LW_SHARED);
+	end = (struct wal_position){file->minRecoveryPointTLI, file->minRecoveryPoint};
+	LWLockRelease(ControlFileLock);
+	return node_file_role() == ROLE_PRIMARY && end.timeline == node_file->term &&
+				   GetSystemIdentifier() == control->system_id && !is_replaceable()
+			   ? end
+			   : (struct wal_position){0};
 }
 
 static void describe_standby(StewardWorker *worker)
@@ -141,13 +166,15 @@ static void describe_standby(StewardWorker *worker)
 	facts->position.lsn = GetXLogReplayRecPtr(&facts->position.timeline);
 	/* U19: its restartpoints lag far behind.  If all nodes waited for those, they would free their segments in batches too large to recycle. */
 	facts->keep_lsn = facts->position.lsn;
-	facts->received = position_max(facts->received, facts->position);
+	facts->received = paxoskv_witness ? facts->stored : position_max(facts->received, facts->position);
 	/* PostgreSQL launches no receiver while replay has a backlog, which is no reason to blame the primary. */
 	if (!position_equals(facts->position, worker->position))
 		facts->received_ms = facts->now_ms;
 	worker->position = facts->position;
 	if (is_parked)
 		postmaster_note_replayed();
+	if (!(worker->has_parked |= is_parked) && postmaster_hold() == HOLD_NONE)
+		facts->unreplayed = find_unreplayed(facts->control);
 	if ((is_parked || postmaster_hold() == HOLD_FOR_CLONE) && worker->steward.state != STEWARD_PROMOTING)
 		take_stock(worker);
 	/* The operator's order takes effect now, and not at the next election, which may need this node's vote. */
@@ -160,8 +187,7 @@ static void describe_standby(StewardWorker *worker)
 						!(archiving_has_earlier_wal(facts->control) &&
 						  node_file->acknowledged.lsn > facts->control->archived_lsn);
 	/* U20: the operator can withdraw the order until the clone is installed. */
-	if (worker->steward.stock.is_replaceable && !node_file->is_disowned && postmaster_hold() == HOLD_NONE &&
-		access(REPLACE_SIGNAL_FILE, F_OK) != 0)
+	if (worker->steward.stock.is_replaceable && postmaster_hold() == HOLD_NONE && !is_replaceable())
 		facts->clone = JOB_FAILED;
 }
 
@@ -215,10 +241,14 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 		.is_incomplete = copy_is_incomplete(),
 		.is_unchecked = copy_is_unchecked() && control->voters.size > 1,
 		.flags = DataChecksumsEnabled() ? REPORT_HAS_CHECKSUMS : REPORT_LACKS_CHECKSUMS,
+		.is_witness = paxoskv_witness,
+		.can_store = shmem_cluster_version() >= VERSION_WITH_WITNESSES && postmaster_hold() == HOLD_NONE,
 		.is_stopping = worker->stopping_ms != 0,
 		.is_in_recovery = RecoveryInProgress(),
 		.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
 	facts->is_unfit |= facts->is_incomplete;
+	if (pg_atomic_read_u32(&physical_board->is_out_of_room) != 0 && physical_stored_position().lsn != 0)
+		facts->flags |= REPORT_IS_OUT_OF_ROOM;
 	facts->inaccessible = access_inaccessible_places(control, facts->live);
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	facts->has_quorum = paxos_shared->status.quorum;
@@ -239,6 +269,7 @@ static void adopt_node_file(const struct control *control)
 {
 	if (paxos_id_equal(&node_file->cluster_id, &control->config.cluster_id))
 		return;
+	file_remove_tree(STORED_WAL);
 	node_file->acknowledged = node_file->excused = (struct wal_position){0};
 	node_file->term = 0;
 	node_file->has_earlier_keys = false;
@@ -269,6 +300,8 @@ static const char *explain_clone(const StewardWorker *worker)
 		return "This node has lost WAL that it once had.";
 	if (worker->facts.is_incomplete)
 		return "This node lacks data that another node has.";
+	if (worker->facts.verdict == VERDICT_NONE)
+		return "This node's data lacks WAL that the node has acknowledged.";
 	return worker->facts.verdict == VERDICT_TOO_OLD
 			   ? "The primary no longer has the WAL that this node needs."
 			   : "This node has WAL that the primary lacks.";
@@ -379,6 +412,8 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 		case ACTION_INSTALL:
 			if (!steward_is_foreign(stock, control))
 				archiving_keep_segments(control, stock->replayed);
+			node_file->excused = steward_excuse(&worker->steward, &worker->facts);
+			node_file_note(node_file->excused);
 			rejoin_order_install();
 			restart(SIGQUIT, "to install the clone");
 		case ACTION_DISCARD:
@@ -405,15 +440,33 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 	}
 }
 
+/* U6, U32: before the node gets or writes any WAL of the term. */
+static void enter_term(const StewardWorker *worker, NodeRole role)
+{
+	member_guard_install();
+	node_file_enter_term(worker->steward.term,
+						 paxoskv_witness || GetSystemIdentifier() != worker->facts.control->system_id
+							 ? ROLE_WITHOUT_DATA
+							 : role);
+}
+
+static void release_receiver(StewardWorker *worker, enum steward_action action)
+{
+	const struct steward *steward = &worker->steward;
+
+	enter_term(worker, ROLE_STANDBY);
+	worker->stuck_ms = 0;
+	receiver_permit((Permit){.term = steward->term,
+							 .action = action,
+							 .reach = steward->stock.needed,
+							 .donor_id = steward->donor_id,
+							 .has_lost_wal = steward_has_lost_wal(steward, &worker->facts)});
+}
+
 static void act(StewardWorker *worker, enum steward_action action)
 {
 	const struct steward_facts *facts = &worker->facts;
 
-	if (action == ACTION_FOLLOW || action == ACTION_PROMOTE || action == ACTION_CLONE)
-	{
-		member_guard_install();
-		node_file_enter_term(worker->steward.term, action == ACTION_PROMOTE ? ROLE_PROMOTING : ROLE_STANDBY);
-	}
 	switch (action)
 	{
 		case ACTION_NONE:
@@ -423,19 +476,19 @@ static void act(StewardWorker *worker, enum steward_action action)
 			clear_way();
 			break;
 		case ACTION_FOLLOW:
-			worker->stuck_ms = 0;
-			receiver_follow(worker->steward.term, worker->steward.stock.needed);
-			break;
 		case ACTION_STORE:
 		case ACTION_FETCH:
-			elog(FATAL, "this node cannot store or fetch WAL");
+			release_receiver(worker, action);
+			break;
 		case ACTION_CLONE:
+			enter_term(worker, ROLE_STANDBY);
 			start_clone(worker);
 			break;
 		case ACTION_STOP_CLONE:
 			stop_clone(worker);
 			break;
 		case ACTION_PROMOTE:
+			enter_term(worker, ROLE_PROMOTING);
 			promote(&worker->steward, facts->control);
 			break;
 		case ACTION_RECOUNT:

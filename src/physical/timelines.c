@@ -77,9 +77,31 @@ char *timelines_derive_history(const char *history, TimeLineID timeline)
 	return pstrdup(FILLER);
 }
 
-bool timelines_contain(struct wal_position position)
+List *timelines_parse_history(const char *text, TimeLineID timeline)
 {
-	List *history = readTimeLineHistory(GetWALInsertionTimeLine());
+	TimeLineHistoryEntry *newest = palloc0(sizeof(*newest));
+	List *history = NIL;
+
+	for (const char *line = text; *line != '\0'; line += strspn(line, "\n"))
+	{
+		TimeLineHistoryEntry *entry = palloc(sizeof(*entry));
+		uint32 high;
+		uint32 low;
+
+		if (sscanf(line, "%u\t%X/%X", &entry->tli, &high, &low) == 3)
+		{
+			entry->begin = newest->begin;
+			entry->end = newest->begin = (uint64) high << 32 | low;
+			history = lcons(entry, history);
+		}
+		line += strcspn(line, "\n");
+	}
+	newest->tli = timeline;
+	return lcons(newest, history);
+}
+
+bool timelines_contain(List *history, struct wal_position position)
+{
 	struct wal_position *ends = palloc(list_length(history) * sizeof(*ends));
 	ListCell *cell;
 
@@ -88,7 +110,7 @@ bool timelines_contain(struct wal_position position)
 		const TimeLineHistoryEntry *entry = lfirst(cell);
 
 		ends[foreach_current_index(cell)] =
-			(struct wal_position){entry->tli, entry->end != 0 ? entry->end : GetXLogInsertRecPtr()};
+			(struct wal_position){entry->tli, entry->end != 0 ? entry->end : PG_UINT64_MAX};
 	}
 	return position_is_in_history(position, ends, (uint32) list_length(history));
 }

@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "access/xlogdefs.h"
+#include "nodes/pg_list.h"
 
 #include "physical/rules/control.h"
 
@@ -19,8 +20,10 @@ extern void timelines_drop_last_fillers(void);
 extern void timelines_forget_after(TimeLineID timeline);
 /* Returns the history file of an earlier timeline, given that of a later one: a part of it, or else a filler. */
 extern char *timelines_derive_history(const char *history, TimeLineID timeline);
-/* U8: on the primary, whether WAL that ends there is a prefix of its own. */
-extern bool timelines_contain(struct wal_position position);
+/* Like readTimeLineHistory(), for the contents of that timeline's file. */
+extern List *timelines_parse_history(const char *text, TimeLineID timeline);
+/* U8: whether WAL that ends at the position is a prefix of that history, whose newest timeline has no end. */
+extern bool timelines_contain(List *history, struct wal_position position);
 
 /* Makes pg_promote() and "pg_ctl promote" fail. */
 extern void timelines_block_promotion(void);

@@ -16,6 +16,8 @@
 #define VERSION_INITIAL 5u
 /* From this version on, the standbys of physical mode keep the cluster version with their control state. */
 #define VERSION_ON_STANDBYS 7u
+/* From this version on, the members of physical mode store and fetch WAL (U48, U50). */
+#define VERSION_WITH_WITNESSES 8u
 #define VERSION_PREFIX "version/"
 
 #define FEATURE_VERSION(version) ((uint64_t) (version) << 48)

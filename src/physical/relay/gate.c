@@ -210,11 +210,14 @@ void gate_refuse(const char *detail)
 							"with the option paxoskv.relay=off.")));
 }
 
-/* U15: the empty database has none of the cluster's roles, and a client tries its next host only after 57P03. */
-void gate_refuse_if_discarded(const Port *port)
+/* U15, U48: the empty database has none of the cluster's roles, and a client tries its next host only after 57P03. */
+void gate_refuse_without_data(const Port *port)
 {
-	if (node_file->is_disowned && port->raddr.addr.ss_family != AF_UNIX &&
-		strcmp(port->user_name, RELAY_ROLE) != 0)
+	if (port->raddr.addr.ss_family == AF_UNIX || strcmp(port->user_name, RELAY_ROLE) == 0)
+		return;
+	if (paxoskv_witness)
+		gate_refuse("It is a witness, which has no data.");
+	if (node_file->is_disowned)
 		gate_refuse("It has discarded its data, and has yet to clone the primary.");
 }
 

@@ -21,7 +21,7 @@ extern const char *gate_password_hash(void);
 
 /* At the end of the startup transaction: refuses the session if replay has changed its role since authentication. */
 extern void gate_recheck_role(void);
-extern void gate_refuse_if_discarded(const Port *port);
+extern void gate_refuse_without_data(const Port *port);
 pg_noreturn extern void gate_refuse(const char *detail);
 
 /* For a session that has moved here.  Waits until the keys are current, but not beyond paxoskv.commit_timeout, and never fails. */

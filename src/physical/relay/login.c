@@ -214,9 +214,9 @@ void relay_after_authentication(Port *port, int status)
 	if (!paxoskv_physical)
 		return;
 	prober_note_client(port);
+	gate_refuse_without_data(port);
 	if (status == STATUS_ERROR && is_client(port))
 		gate_begin(port, false);
-	gate_refuse_if_discarded(port);
 	if (status != STATUS_OK)
 	{
 		physical_login_failed(port->user_name);

@@ -121,9 +121,15 @@ void client_check_write_allowed(void)
 
 void client_check_archive_space(void)
 {
-	if ((pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_REFUSES_WRITES) != 0)
-		ereport(
-			ERROR,
+	if ((pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_REFUSES_WRITES) == 0)
+		return;
+	if (pg_atomic_read_u32(&paxos_shared->state.vitals.is_witness_full) != 0)
+		ereport(ERROR, (errcode(ERRCODE_DISK_FULL),
+						errmsg("cannot write while WAL nearly fills the disk of a witness"),
+						errdetail("Nothing was changed."),
+						errhint("Start or replace the standby that is away, or enlarge that disk. Writes "
+								"then resume automatically.")));
+	ereport(ERROR,
 			(errcode(ERRCODE_DISK_FULL),
 			 errmsg("cannot write while unarchived WAL nearly fills the disk of node %d", paxoskv_node_id),
 			 errdetail("Nothing was changed."),

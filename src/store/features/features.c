@@ -87,8 +87,8 @@ void require_known_operations(const struct operation *operations, uint32 n)
 	}
 }
 
-/* Whether all members run this version, and some of them joined with an older one. */
-static bool members_were_upgraded(void)
+/* Whether all members run this version, and some of them joined with an older one.  Physical mode cannot wait for a first use (U48). */
+static bool is_version_due(void)
 {
 	const MembersView *view = &paxos_shared->members.view;
 	bool some_were_older = false;
@@ -102,7 +102,7 @@ static bool members_were_upgraded(void)
 						   (view->config.members[i].leaving && !view->servers[i].live);
 	}
 	LWLockRelease(paxos_shared->status_lock);
-	return some_were_older && all_are_current;
+	return (some_were_older || paxoskv_physical) && all_are_current;
 }
 
 /* Standbys learn the version only from the log, and a cluster that begins with restored tables has no such entry yet. */
@@ -120,7 +120,6 @@ void raise_cluster_version_after_upgrade(void)
 {
 	if (paxoskv_physical)
 		announce_to_standbys();
-	if (shmem_cluster_version() < VERSION_CURRENT && members_were_upgraded() &&
-		has_extension_of(VERSION_CURRENT))
+	if (shmem_cluster_version() < VERSION_CURRENT && is_version_due() && has_extension_of(VERSION_CURRENT))
 		require_cluster_version(VERSION_CURRENT, "this version");
 }

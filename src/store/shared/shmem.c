@@ -134,6 +134,7 @@ static void vitals_board_init(VitalsBoard *board)
 	pg_atomic_init_u64(&board->term_keeper_ms, 0);
 	pg_atomic_init_u32(&board->physical, 0);
 	pg_atomic_init_u32(&board->reload, 0);
+	pg_atomic_init_u32(&board->is_witness_full, 0);
 	pg_atomic_init_u64(&board->wal_limit, 0);
 	pg_atomic_init_u64(&board->replay_lag_ms, 0);
 	pg_atomic_init_u64(&board->backlog_ms, 0);

@@ -78,6 +78,7 @@ typedef struct VitalsBoard
 	pg_atomic_uint32 held_catalog_xmin;
 	pg_atomic_uint32 needed_catalog_xmin; /* the WAL receiver: a standby tells this one instead */
 	pg_atomic_uint32 transfer_blocker;    /* the steward */
+	pg_atomic_uint32 is_witness_full;     /* the WAL keeper: that is why it has VITAL_REFUSES_WRITES */
 	pg_atomic_uint32 reload;              /* the postmaster: VITAL_RELOAD_FAILED, or 0 */
 	pg_atomic_uint64 connected_ms;        /* backends: when a client last reached authentication over TCP */
 	pg_atomic_uint64 login_prober_ms;     /* the login prober: when it last made progress, */

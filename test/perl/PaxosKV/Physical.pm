@@ -19,7 +19,8 @@ use Test::More;
 use Time::HiRes qw(sleep);
 
 # The options are those of PaxosKV::Cluster, tls => 1, and prepare => CODE, which gets the cluster before its servers start.  With
-# database => NAME, the application gets a database without the extension, as most do, and statements run there by default.
+# database => NAME, the application gets a database without the extension, as most do, and statements run there by default.  With
+# witness => ID, that node is a witness.
 sub new
 {
 	my ($class, %options) = @_;
@@ -27,7 +28,8 @@ sub new
 	$settings .= PaxosKV::Moving::tls_settings() if $options{tls};
 	my $self = PaxosKV::Cluster::new($class, %options, conf => $settings, start => 0);
 	$self->{wanted_database} = $options{database};
-	$self->permit_replacing(grep { $_ != 1 } $self->ids);
+	$self->permit_replacing(grep { $_ != 1 && $_ != ($options{witness} // 0) } $self->ids);
+	$self->node($options{witness})->append_conf('postgresql.conf', 'paxoskv.witness = on') if $options{witness};
 	$options{prepare}->($self) if $options{prepare};
 	return $self if !($options{start} // 1);
 	$self->start($self->ids);
@@ -94,10 +96,11 @@ sub primary
 	my ($self, %options) = @_;
 	local $ENV{PGOPTIONS} = '-c paxoskv.commit_timeout=1s';
 	my $commits = sub { $self->try($_[0], 'SELECT pg_logical_emit_message(true, current_user, \'\')', timeout => 5)->{ok} };
-	return $self->wait_for('a primary', sub { (grep { $_ != ($options{not} // 0) && $commits->($_) } $self->up_ids)[0] });
+	return $self->wait_for('a primary', sub { (grep { $_ != ($options{not} // 0) && $commits->($_) } $self->data_ids)[0] });
 }
 
-sub standbys { my ($self) = @_; my $primary = $self->primary; return grep { $_ != $primary } $self->up_ids; }
+sub data_ids { my ($self) = @_; return grep { $_ != ($self->{witness} // 0) } $self->up_ids; }
+sub standbys { my ($self) = @_; my $primary = $self->primary; return grep { $_ != $primary } $self->data_ids; }
 
 # Waits until all running nodes have replayed what the primary has now, and returns the primary.
 sub settle
@@ -138,13 +141,22 @@ sub wait_for_log
 	return $self->wait_for("node $id to log $pattern", sub { slurp_file($self->node($id)->logfile, $self->{read}{$id} // 0) =~ $pattern });
 }
 
-# One check: every running node returns that.
+# With paxoskv.suspend_at = 'clone_staged', the node then waits before it installs the clone.
+sub wait_for_staged_clone
+{
+	my ($self, $id) = @_;
+	my ($steward) = $self->pids_like($id, qr/steward/);
+	my $stage = $self->node($id)->data_dir . '/paxoskv/pgsql_tmp_physical/stage';
+	return $self->wait_for("node $id to stage a clone", sub { -e "$stage/global/pg_control" && `ps -o stat= --ppid $steward` =~ /^Z/ });
+}
+
+# One check: every running node with data returns that.
 sub is_everywhere
 {
 	my ($self, $sql, $expected, $what, %options) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$self->settle;
-	return is(join("\n", map { $self->query($_, $sql, %options) } $self->up_ids), join("\n", ($expected) x $self->up_ids), $what);
+	return is(join("\n", map { $self->query($_, $sql, %options) } $self->data_ids), join("\n", ($expected) x $self->data_ids), $what);
 }
 
 # ---------------------------------------------------------------- faults
