@@ -100,55 +100,60 @@ uint32_t control_witnesses(const struct control *control)
 	return last_reported(control, REPORT_IS_WITNESS);
 }
 
-/* A witness needs no WAL that the nodes with data do not need too. */
-uint64_t control_keep_lsn(const struct control *control)
-{
-	uint32_t witnesses = control_witnesses(control);
-	uint64_t oldest = control->archived_lsn;
-
-	for (uint32_t i = 0; i < control->config.n_members; i++)
-	{
-		uint64_t lsn = (witnesses >> i & 1) == 0 ? control->nodes[i].report.keep_lsn : 0;
-
-		if (lsn != 0 && (oldest == 0 || lsn < oldest))
-			oldest = lsn;
-	}
-	return oldest;
-}
-
 static bool is_quorum(const struct control *control, uint32_t places)
 {
 	return voters_have_majority(control->voters, places) &&
 		   voters_have_majority(control->next_voters, places);
 }
 
-/* U19: a standby's keep_lsn is lowered to each fork, so unlike its position, it is always on the primary's history. */
-static uint64_t held_lsn(const struct control *control, uint32_t place)
+/*
+ * How far that member is known to have had the primary's history.  A position on an earlier timeline may be beyond a fork, but keep_lsn is
+ * lowered to each fork (U19).  The result does not fall when the member restarts or is lost, because a witness may then be the only way on.
+ */
+static uint64_t held_lsn(const struct control *control, uint32_t place, bool as_data)
 {
-	const struct control_report *report = &control->nodes[place].report;
+	const struct control_node *node = &control->nodes[place];
 
-	if (report->system_id != control->system_id)
-		return 0;
-	return control_has_flag(control, (int) place, REPORT_RENEWS) ? report->position.lsn : report->keep_lsn;
+	if (node->floor.timeline == control->term &&
+		(!as_data || control->config.members[place].node_id == control->primary_id))
+		return node->floor.lsn;
+	return (node->report.flags & REPORT_HAS_JOINED) != 0 ? node->report.keep_lsn : 0;
 }
 
 uint64_t control_majority_lsn(const struct control *control, bool as_data)
 {
-	uint32_t excluded =
-		last_reported(control, REPORT_IS_DAMAGED | (as_data ? REPORT_STORES_WAL | REPORT_IS_INCOMPLETE : 0));
 	uint64_t highest = 0;
 
 	for (uint32_t i = 0; i < control->config.n_members; i++)
 	{
-		uint64_t lsn = held_lsn(control, i);
+		uint64_t lsn = held_lsn(control, i, as_data);
 		uint32_t places = 0;
 
 		for (uint32_t j = 0; j < control->config.n_members; j++)
-			places |= (uint32_t) (held_lsn(control, j) >= lsn) << j;
-		if (lsn > highest && is_quorum(control, places & ~excluded))
+			places |= (uint32_t) (held_lsn(control, j, as_data) >= lsn) << j;
+		if (lsn > highest && is_quorum(control, places))
 			highest = lsn;
 	}
 	return highest;
+}
+
+uint64_t control_keep_lsn(const struct control *control)
+{
+	uint32_t witnesses = control_witnesses(control);
+	uint64_t skipped_lsn = witnesses != 0 ? control_majority_lsn(control, true) : 0;
+	uint64_t oldest = control->archived_lsn;
+
+	for (uint32_t i = 0; i < control->config.n_members; i++)
+	{
+		uint64_t lsn = control->nodes[i].report.keep_lsn;
+
+		/* U48: a witness that has been away skips what a majority has as data. */
+		if ((witnesses >> i & 1) != 0 && lsn < skipped_lsn)
+			lsn = skipped_lsn;
+		if (lsn != 0 && (oldest == 0 || lsn < oldest))
+			oldest = lsn;
+	}
+	return oldest;
 }
 
 bool control_lacks_room(const struct control *control, uint32_t live)
@@ -212,15 +217,20 @@ static void take_report(struct control *control, int place, const struct control
 	const struct control_report *report = &command->report;
 	struct control_node *node = &control->nodes[place];
 	uint64_t keep_lsn = node->report.keep_lsn;
+	uint32_t joined = node->report.flags & REPORT_HAS_JOINED;
 	bool has_our_data = control->system_id != 0 && report->system_id == control->system_id;
 
 	/* U19: a node without data is about to clone, and will then need the WAL from about here on. */
 	if (has_our_data && report->keep_lsn != 0 && report->term == control->term)
+	{
 		keep_lsn = report->keep_lsn;
+		joined = (report->flags & REPORT_IS_WITNESS) == 0 ? REPORT_HAS_JOINED : 0;
+	}
 	else if (keep_lsn == 0)
 		keep_lsn = control_keep_lsn(control);
 	node->report = *report;
 	node->report.keep_lsn = keep_lsn;
+	node->report.flags |= joined;
 	if (has_our_data)
 		node->floor = position_max(node->floor, report->position);
 	if (control_has_flag(control, place, REPORT_VOTES))

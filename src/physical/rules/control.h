@@ -73,11 +73,13 @@ enum report_flag
 	/* Only the health checks use these two. */
 	REPORT_HAS_CHECKSUMS = 1 << 9,
 	REPORT_LACKS_CHECKSUMS = 1 << 10,
-	REPORT_IS_WITNESS = 1 << 11,    /* U48: it is never to have data */
-	REPORT_STORES_WAL = 1 << 12,    /* U48: its position is the end of its stored WAL, and not of its data */
-	REPORT_OFFERS_WAL = 1 << 13,    /* U50: its WAL ends at its position, and can be fetched */
-	REPORT_FETCHES = 1 << 14,       /* U50: it withdraws its vote, because its WAL is about to grow */
-	REPORT_IS_OUT_OF_ROOM = 1 << 15 /* U49: it can store only a little more WAL */
+	REPORT_IS_WITNESS = 1 << 11,     /* U48: it is never to have data */
+	REPORT_STORES_WAL = 1 << 12,     /* U48: its position is the end of its stored WAL, and not of its data */
+	REPORT_OFFERS_WAL = 1 << 13,     /* U50: its WAL ends at its position, and can be fetched */
+	REPORT_FETCHES = 1 << 14,        /* U50: it withdraws its vote, because its WAL is about to grow */
+	REPORT_IS_OUT_OF_ROOM = 1 << 15, /* U49: it can store only a little more WAL */
+	/* U49: its data has reached keep_lsn, which it has not just inherited.  The fold adds this flag, and keeps it. */
+	REPORT_HAS_JOINED = 1 << 16
 };
 
 struct control_report
@@ -217,7 +219,7 @@ uint64_t control_keep_lsn(const struct control *control);
 /* The places of the members whose last report is that of a witness. */
 uint32_t control_witnesses(const struct control *control);
 /*
- * U48, U49: a majority of the voters has all of the primary's WAL before this position.  With "as_data", stored WAL does not count.  Returns 0
+ * U48, U49: a majority of the voters has had all of the primary's WAL before this position.  With "as_data", stored WAL does not count.  Returns 0
  * if no such position is known.
  */
 uint64_t control_majority_lsn(const struct control *control, bool as_data);

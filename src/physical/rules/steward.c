@@ -112,10 +112,12 @@ bool steward_has_lost_wal(const struct steward *steward, const struct steward_fa
 		   !(position_equals(had, stock->excused) && position_equals(had, floor_of(facts)));
 }
 
+/* The clone has all that the node had when it was last FENCED, but it may lack what the node has stored or noted since. */
 struct wal_position steward_excuse(const struct steward *steward, const struct steward_facts *facts)
 {
-	return position_is_before(facts->stored, highest_known(facts->stock, facts)) ? facts->stock->excused
-																				 : facts->stored;
+	struct wal_position had = position_max(facts->stored, facts->stock->acknowledged);
+
+	return position_is_before(steward->stock.acknowledged, had) ? had : facts->stock->excused;
 }
 
 /* ---------------------------------------------------------------- conditions of a standby */
@@ -321,6 +323,21 @@ static bool is_data_usable(const struct turn *t)
 		   t->facts->has_log && !t->facts->is_incomplete;
 }
 
+/*
+ * Whether the position is beyond the last fork, and another node than the former primary has followed that.  If that node has no data, its
+ * WAL can be replayed only by one that has not passed the fork.
+ */
+static bool is_abandoned(const struct control *control, struct wal_position position)
+{
+	if (position.timeline != control->fork.timeline || position.lsn <= control->fork.lsn)
+		return false;
+	for (uint32_t i = 0; i < control->config.n_members; i++)
+		if (control->nodes[i].floor.timeline > position.timeline &&
+			control->config.members[i].node_id != control->former_id)
+			return true;
+	return false;
+}
+
 /* Returns the place of the live member that offers the most WAL beyond this node's data, or -1.  It can be this node itself. */
 static int find_donor(const struct turn *t, uint32_t places)
 {
@@ -332,7 +349,7 @@ static int find_donor(const struct turn *t, uint32_t places)
 		const struct control_report *report = &t->control->nodes[i].report;
 
 		if (((places & t->facts->live) >> i & 1) == 0 || (report->flags & REPORT_OFFERS_WAL) == 0 ||
-			!position_is_before(best, report->position))
+			!position_is_before(best, report->position) || is_abandoned(t->control, report->position))
 			continue;
 		best = report->position;
 		donor = i;
@@ -350,13 +367,19 @@ static bool is_election_over(const struct turn *t)
 	return t->place < 0 || t->control->primary_id != 0 || has_term_changed(t);
 }
 
-/* A candidate that is ahead needs this node's vote, and will win at once unless it is unfit. */
+static bool has_donor(const struct turn *t)
+{
+	return t->facts->can_store && find_donor(t, ~t->steward->tried) >= 0;
+}
+
+/* A candidate that is ahead needs this node's vote, and will win at once unless it is unfit or the former primary. */
 static bool should_fetch(const struct turn *t)
 {
-	return t->facts->can_store && !is_election_over(t) && !has_withdrawn(t) && is_data_usable(t) &&
-		   find_donor(t, ~t->steward->tried) >= 0 &&
-		   (find_donor(t, others_with(t, REPORT_IS_CANDIDATE)) < 0 ||
-			has_lasted(t, t->steward->term_ms, t->facts->timeout_ms / 2));
+	uint32_t rivals =
+		others_with(t, REPORT_IS_CANDIDATE) & ~control_bit_of(t->control, t->control->former_id);
+
+	return !is_election_over(t) && !has_withdrawn(t) && is_data_usable(t) && has_donor(t) &&
+		   (find_donor(t, rivals) < 0 || has_lasted(t, t->steward->term_ms, t->facts->timeout_ms / 2));
 }
 
 static bool is_fetch_over(const struct turn *t)
@@ -463,7 +486,7 @@ static const struct transition
 	{IN(FOLLOWING), is_incomplete, STEWARD_FENCING, ACTION_FENCE},
 	{IN(FENCED) | IN(STORING), should_clone, STEWARD_CLONING, ACTION_CLONE},
 	{IN(FOLLOWING) | IN(STORING), is_parked, STEWARD_FENCING, ACTION_FENCE},
-	{IN(FOLLOWING), should_reconnect, STEWARD_FENCING, ACTION_FENCE},
+	{IN(FOLLOWING) | IN(STORING), should_reconnect, STEWARD_FENCING, ACTION_FENCE},
 	{IN(CLONING), is_primary_incomplete, STEWARD_FENCING, ACTION_STOP_CLONE},
 	{IN(CLONING), may_install, STEWARD_RESTARTING, ACTION_INSTALL},
 	{IN(CLONING), is_clone_done, STEWARD_CLONING, ACTION_FENCE},
@@ -497,7 +520,12 @@ static void enter(const struct turn *t, enum steward_state state)
 	const struct steward_facts *facts = t->facts;
 
 	if (state == STEWARD_FENCED && steward->state == STEWARD_FENCING)
+	{
+		/* U50: the donor may have more by now, and the WAL of another one may have come within reach. */
+		if (position_is_before(steward->stock.replayed, facts->stock->replayed))
+			steward->tried = 0;
 		steward->stock = *facts->stock;
+	}
 	else if (state == STEWARD_FOLLOWING || state == STEWARD_STORING)
 		steward->followed_term = steward->term;
 	else if (state == STEWARD_WITHDRAWING)
@@ -505,6 +533,8 @@ static void enter(const struct turn *t, enum steward_state state)
 		int donor = find_donor(t, ~steward->tried);
 
 		steward->donor_id = t->control->config.members[donor].node_id;
+		steward->offered = t->control->nodes[donor].report.position;
+		steward->is_offer_stored = (t->control->nodes[donor].report.flags & REPORT_STORES_WAL) != 0;
 		steward->tried |= 1u << donor;
 	}
 	else if (state == STEWARD_PROMOTING)
@@ -706,7 +736,9 @@ static void describe_fenced(const struct turn *t, struct control_command *comman
 		report->flags |= REPORT_IS_DAMAGED;
 		return;
 	}
-	report->flags |= REPORT_VOTES;
+	/* U3: a node that stores WAL may still be acknowledging it to the former primary. */
+	if (!has_term_changed(t))
+		report->flags |= REPORT_VOTES;
 	if (is_in(t->steward, IN(FENCED)) && is_data_usable(t) && !has_stored_more(t))
 		report->flags |= REPORT_IS_CANDIDATE;
 }
@@ -754,7 +786,7 @@ static bool is_report_urgent(const struct turn *t, const struct control_command 
 {
 	const struct control *control = t->control;
 	const struct control_node *node = &control->nodes[t->place];
-	uint32_t changes = command->report.flags ^ node->report.flags;
+	uint32_t changes = (command->report.flags ^ node->report.flags) & ~(uint32_t) REPORT_HAS_JOINED;
 
 	if (!sees_own_report(t) || (changes & (REPORT_IS_INCOMPLETE | REPORT_IS_OUT_OF_ROOM)) != 0)
 		return true;
@@ -819,9 +851,18 @@ static bool awaits_successor(const struct turn *t)
 /* U51: its next life offers the WAL that no standby has received, without which it would have to clone. */
 static bool awaits_former(const struct turn *t)
 {
-	return t->control->former_restarts && !has_lasted(t, t->steward->term_ms, RESTART_GRACE_MS) &&
-		   control_has_report_of(t->control, control_place(t->control, t->control->former_id),
-								 t->control->primary_life);
+	int place = control_place(t->control, t->control->former_id);
+
+	return t->facts->can_store && t->control->former_restarts && place >= 0 &&
+		   (t->control->nodes[place].report.flags & REPORT_OFFERS_WAL) == 0 &&
+		   !has_lasted(t, t->steward->term_ms, RESTART_GRACE_MS);
+}
+
+/* U51: the others wait for this node's WAL and not for its claim, because the fault that made it restart may still be there. */
+static bool yields_as_former(const struct turn *t)
+{
+	return t->facts->can_store && t->control->former_restarts && t->control->former_id == t->facts->node_id &&
+		   (others_with(t, REPORT_IS_CANDIDATE | REPORT_FETCHES) & t->control->voters.places) != 0;
 }
 
 static bool should_claim(const struct turn *t)
@@ -830,11 +871,13 @@ static bool should_claim(const struct turn *t)
 	uint64_t delay_ms = t->facts->is_unfit ? t->facts->timeout_ms : 0;
 
 	if (!is_in(t->steward, IN(FENCED)) || !sees_own_report(t) || t->facts->is_stopping ||
-		!control_can_win(t->control, t->place) || awaits_former(t))
+		!control_can_win(t->control, t->place) || awaits_former(t) || has_donor(t))
 		return false;
 	/* U35: even a node that is unfit makes a better primary than one that the others cannot follow. */
 	if ((t->facts->inaccessible >> t->place & 1) != 0)
 		delay_ms += 2 * (uint64_t) t->facts->timeout_ms;
+	if (yields_as_former(t))
+		delay_ms += RESTART_GRACE_MS + t->facts->timeout_ms / 2;
 	/* U46: a node whose data has been compared goes first. */
 	if (t->facts->is_unchecked && successor != t->facts->node_id)
 		delay_ms += VOTE_GRACE_MS;

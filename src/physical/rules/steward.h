@@ -162,9 +162,11 @@ struct steward
 	uint64_t waiting_ms; /* since when WAL has been overdue */
 	uint64_t clone_due_ms;
 	uint64_t clone_pause_ms;
-	uint32_t donor_id;   /* U50: of the current or last fetch */
-	uint32_t tried;      /* the places of the donors that it has asked lately */
-	uint64_t fetched_ms; /* when the last fetch ended */
+	uint32_t donor_id;           /* U50: of the current or last fetch */
+	struct wal_position offered; /* by that donor, whose later reports may have no offer */
+	bool is_offer_stored;        /* it is the end of the donor's stored WAL, and not of its data */
+	uint32_t tried;              /* the places of the donors that it has asked lately */
+	uint64_t fetched_ms;         /* when the last fetch ended */
 
 	/* As the primary */
 	uint64_t promotion_ms; /* when that began, and later when it ended */

@@ -15,7 +15,8 @@ void provision(struct node *node)
 	node->store = (uint32_t) ++world.last_id;
 	node->data = data_of_new_system();
 	node->notes = (struct notes){0};
-	node->image.system_id = 0;
+	node->image.system_id = node->led_term = 0;
+	node->has_stored = false;
 	node->lost = node->acknowledged = (struct wal_position){0};
 	node->base = world.nodes[0].base;
 	node->learned_slot = node->base.slot;
@@ -101,9 +102,21 @@ static void reset_connection(struct node *node)
 		node->stalled_ms[STALL_RECEIVE] = world.now_ms + duration_ms();
 }
 
+/* U48: whether a node that could be the primary has WAL that no majority has had, and can no longer send all of it. */
+static bool is_stranded(const struct node *witness)
+{
+	EACH_NODE (node)
+		if (store_of(&world.control.config, node->id) == node->store && has_cluster_data(node) &&
+			find_start(witness, &world.control, &node->data) == 0)
+			return true;
+	return false;
+}
+
+/* A stranded witness has to wait for another node with data, and a lost disk cannot be replaced without a majority. */
 static void overflow_slot(struct node *node)
 {
-	node->data.oldest_lsn = lsn_of(node->data.checkpoint);
+	if (!world.has_witnesses || !has_lost_disk())
+		node->data.oldest_lsn = lsn_of(node->data.checkpoint);
 }
 
 /* ---------------------------------------------------------------- damage */
@@ -115,14 +128,62 @@ static struct wal_position floor_of(const struct node *node)
 	return place >= 0 ? world.control.nodes[place].floor : (struct wal_position){0};
 }
 
-static bool is_intact(const struct node *node)
+static struct wal_position end_of(const struct data *data, const struct notes *notes)
+{
+	struct wal_position stored = position_of(notes->stored.last);
+
+	return data->is_replaceable ? stored : position_max(position_of(data->flushed), stored);
+}
+
+static bool has_all_its_wal(const struct node *node)
+{
+	return !position_is_before(end_of(&node->data, &node->notes), position_max(node->lost, floor_of(node)));
+}
+
+/* A node that has begun to store WAL has given up its data. */
+static bool has_sound_data(const struct node *node)
 {
 	const struct data *data = &node->data;
 
-	return store_of(&world.control.config, node->id) == node->store && !data->is_rogue &&
-		   !data->is_replaceable && !data->is_incomplete && data->system_id == world.control.system_id &&
+	return has_cluster_data(node) && !data->is_incomplete && !node->has_stored &&
 		   lsn_of(data->needed) <= lsn_of(data->flushed) &&
-		   !position_is_before(data->flushed->position, position_max(node->lost, floor_of(node)));
+		   !position_is_before(data->flushed->position, node->lost);
+}
+
+static bool is_intact(const struct node *node)
+{
+	return store_of(&world.control.config, node->id) == node->store && !node->data.is_rogue &&
+		   has_all_its_wal(node) && (node->is_witness || has_sound_data(node));
+}
+
+/* Whether this node's data leads to all WAL that the nodes have stored.  It is for the rules to keep the WAL in between. */
+static bool could_catch_up(const struct node *heir)
+{
+	Wal end = heir->data.written;
+	bool may_grow = heir->server.is_primary || heir->server.receiver > RECEIVER_PARKED;
+
+	EACH_NODE (node)
+	{
+		Wal last = is_storing(&node->server) ? node->server.incoming.last : node->notes.stored.last;
+
+		if (position_is_before(end->position, position_of(last)) &&
+			(!wal_is_prefix(end, last) || (may_grow && heir->server.steward.term < last->position.timeline)))
+			return false;
+	}
+	return true;
+}
+
+/* Stored WAL is of no use without a voter that has data to replay it on. */
+static bool has_heir(const struct node *victim)
+{
+	const struct control *control = &world.control;
+
+	EACH_NODE (node)
+		if (node != victim && !node->is_witness && node->store != 0 && is_intact(node) &&
+			(control_bit_of(control, node->id) & control->voters.places & control->next_voters.places) != 0 &&
+			could_catch_up(node))
+			return true;
+	return false;
 }
 
 static bool is_enough(struct voter_set set, uint32_t intact, bool needs_majority)
@@ -142,12 +203,13 @@ static bool may_damage(const struct node *victim, bool loses_log)
 	if (world.is_ruinous)
 		return true;
 	EACH_NODE (node)
-		if (node != victim && node != world.cramped && node->store != 0 && is_intact(node))
+		if (node != victim && node != world.cramped && node->store != 0 && is_intact(node) &&
+			!(node->is_witness && needs_majority && (node->notes.stored.last == NULL || is_stranded(node))))
 		{
 			intact |= 1u << control_place(control, node->id);
 			intact_ids |= 1u << node->id;
 		}
-	return is_enough(control->voters, intact, needs_majority) &&
+	return has_heir(victim) && is_enough(control->voters, intact, needs_majority) &&
 		   is_enough(control->next_voters, intact, needs_majority) &&
 		   is_enough(control_voters_of(control, &control->config), intact, needs_majority) &&
 		   is_enough((struct voter_set){world.declared, __builtin_popcount(world.declared)}, intact_ids,
@@ -159,13 +221,13 @@ static bool may_damage(const struct node *victim, bool loses_log)
 static void replace_data(struct node *node, struct data data, struct notes notes)
 {
 	struct wal_position had = position_max(floor_of(node), notes.acknowledged);
-	struct wal_position end = position_of(data.flushed);
+	struct wal_position end = end_of(&data, &notes);
 	bool is_shown = position_is_before(end, had) && !position_equals(had, notes.excused);
 
 	if (!is_intact(node) || !may_damage(node, false) || !is_shown)
 		return;
 	TRACE(node, "is damaged");
-	node->lost = position_max(position_of(node->data.written), had);
+	node->lost = position_max(position_max(position_of(node->data.written), node->acknowledged), had);
 	node->data = data;
 	node->notes = notes;
 	node->notes.synced = notes.acknowledged;
@@ -189,6 +251,35 @@ static void damage_wal(struct node *node)
 	replace_data(node, data, notes);
 }
 
+/* Once the floor covers all that the node has acknowledged, the loss needs no trace. */
+static void damage_stored_wal(struct node *node)
+{
+	struct notes notes = node->notes;
+	struct run *stored = &notes.stored;
+	struct wal_position floor = floor_of(node);
+	struct wal_position had;
+
+	if (stored->last == NULL)
+		return;
+	stored->last = wal_at(stored->last,
+						  lsn_of(stored->last) - 1 -
+							  below(chance(50) ? 3 : (uint32_t) lsn_of(stored->last)) % lsn_of(stored->last));
+	if (lsn_of(stored->last) < stored->first_lsn)
+		*stored = (struct run){0};
+	if (chance(50))
+		notes.acknowledged = notes.synced;
+	had = position_max(floor, notes.acknowledged);
+	if (!may_damage(node, false) || (position_is_before(floor, node->acknowledged) &&
+									 (!position_is_before(end_of(&node->data, &notes), had) ||
+									  (position_equals(had, floor) && position_equals(had, notes.excused)))))
+		return;
+	TRACE(node, "loses stored WAL");
+	node->lost = position_max(node->lost, position_max(node->acknowledged, had));
+	notes.synced = notes.acknowledged;
+	node->notes = notes;
+	crash(node);
+}
+
 static void use_image(struct node *node)
 {
 	if (node->image.system_id != 0)
@@ -207,7 +298,7 @@ static void lose_file(struct node *node)
 		node->server.steward.state == STEWARD_FOLLOWING && node->server.receiver == RECEIVER_STREAMING;
 
 	EACH_SENDER (sender, &node->server)
-		has_peer |= sender->standby != NULL;
+		has_peer |= sender->standby != NULL && sender->standby->server.errand == ACTION_FOLLOW;
 	if (has_peer && is_intact(node) && may_damage(node, false))
 		node->data.is_incomplete = true;
 }
@@ -216,7 +307,7 @@ static void promote_by_hand(struct node *node)
 {
 	if (node->server.life == 0 || node->server.term != 0 || !is_intact(node) || !may_damage(node, false))
 		return;
-	node->lost = position_of(node->data.written);
+	node->lost = position_max(node->lost, position_of(node->data.written));
 	node->data.is_rogue = true;
 	node->server.receiver = RECEIVER_ABSENT;
 }
@@ -252,21 +343,46 @@ static void request_transfer(struct node *node)
 			(struct control_transfer){config->members[below(config->n_members)].node_id, CAUSE_REQUEST};
 }
 
+/* The operator restarts a witness as a node that is to have data. */
+static void convert_witness(struct node *node)
+{
+	if (!node->is_witness)
+		return;
+	node->is_witness = false;
+	crash(node);
+}
+
 static void declare_members(struct node *victim)
 {
 	uint32_t declared = chance(50) ? world.declared ^ 2u << below(NODES) : below(1u << NODES) << 1;
+	uint32_t newcomers = 0;
+	uint32_t witnesses = 0;
 
 	EACH_NODE (node)
 		if (node->data.is_rogue || node->data.is_incomplete ||
-			position_is_before(position_of(node->data.flushed), node->lost))
+			position_is_before(node->is_witness ? position_of(node->notes.stored.last)
+												: position_of(node->data.flushed),
+							   node->lost))
 			if (store_of(&world.control.config, node->id) != 0 && !world.is_ruinous)
 				return;
 	if (declared == 0 || __builtin_popcount(declared) > 5 || has_lost_disk() || world.control.system_id == 0)
 		return;
 	EACH_NODE (node)
-		if (((declared & ~world.declared) >> node->id & 1) != 0 &&
-			store_of(&world.control.config, node->id) == 0)
+	{
+		bool is_new = ((declared & ~world.declared) >> node->id & 1) != 0 &&
+					  store_of(&world.control.config, node->id) == 0;
+
+		newcomers |= (uint32_t) is_new << node->id;
+		witnesses |= (uint32_t) (is_new ? world.has_witnesses && chance(40) : node->is_witness) << node->id;
+	}
+	if (2 * __builtin_popcount(declared & witnesses) >= __builtin_popcount(declared))
+		return;
+	EACH_NODE (node)
+		if ((newcomers >> node->id & 1) != 0)
+		{
 			provision(node);
+			node->is_witness = (witnesses >> node->id & 1) != 0;
+		}
 	world.declared = declared;
 	TRACE(NULL, "declared IDs %x", declared);
 }
@@ -297,12 +413,14 @@ static const struct fault
 			  {"connection reset", reset_connection, 100, SPLITS},
 			  {"slot overflow", overflow_slot, 10, 0},
 			  {"WAL damage", damage_wal, 100, DAMAGE | RUIN},
+			  {"damage to stored WAL", damage_stored_wal, 40, DAMAGE | RUIN},
 			  {"image", use_image, 60, DAMAGE | RUIN},
 			  {"lost file", lose_file, 20, DAMAGE | RUIN},
 			  {"rogue promotion", promote_by_hand, 10, RUIN},
 			  {"lost disk", lose_disk, 10, RUIN},
 			  {"new timeout", change_timeout, 100, LEASES},
 			  {"transfer", request_transfer, 80, 0},
+			  {"conversion", convert_witness, 10, SPLITS | RUIN},
 			  {"new members", declare_members, 30, RUIN}};
 
 #define N_FAULTS (sizeof(faults) / sizeof(faults[0]))

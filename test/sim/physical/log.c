@@ -141,7 +141,7 @@ static void append(const struct entry *proposal)
 	EACH_NODE (node)
 		learn_config(node);
 	TRACE(NULL,
-		  "slot %" PRIu64 " from %u%s: kind %u, term %" PRIu64 ", flags %02x, at %u/%" PRIu64
+		  "slot %" PRIu64 " from %u%s: kind %u, term %" PRIu64 ", flags %04x, at %u/%" PRIu64
 		  " => term %" PRIu64 ", primary %u%s, voters %x/%u, next %x/%u",
 		  control->slot, id, entry->is_stale ? " (stale)" : "", c.kind, c.report.term, c.report.flags,
 		  c.report.position.timeline, c.report.position.lsn, control->term, control->primary_id,
@@ -261,7 +261,8 @@ void log_plan_members(struct node *node, struct steward_facts *facts)
 	{
 		for (uint32_t i = 0;
 			 i < next.n_members && ((world.declared >> node->id & 1) == 0 || facts->is_incomplete); i++)
-			if (next.members[i].node_id != node->id && control_has_flag(control, (int) i, REPORT_IS_READY))
+			if (next.members[i].node_id != node->id && control_has_flag(control, (int) i, REPORT_IS_READY) &&
+				(control_witnesses(control) >> i & 1) == 0)
 				facts->relief = (struct control_transfer){next.members[i].node_id, CAUSE_LEAVING};
 		return;
 	}

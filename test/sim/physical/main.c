@@ -100,9 +100,24 @@ static void choose_theme(uint64_t seed)
 	world.pace_percent = 100 - 25 * below(4);
 	world.write_percent = 5u << below(5);
 	world.has_pulses = chance(50);
+	world.has_witnesses = chance(50);
+	if (chance(world.has_witnesses ? 5 : 40))
+		world.upgrade_ms =
+			world.has_witnesses || chance(50) ? below(FAULTY_TIMEOUTS * world.timeout_ms) : UINT64_MAX;
 	/* PostgreSQL resets all unlogged tables before it ends recovery. */
 	world.promotion_ms = seed % 32 == 31 ? 5 * DEFAULT_TIMEOUT_MS : 0;
 	world.cramped = seed % 8 == 5 ? &world.nodes[seed / 8 % 3] : NULL;
+}
+
+/* The voters with data are a majority. */
+static void choose_witnesses(uint32_t n_voters, const struct node *seed)
+{
+	for (uint32_t n = world.has_witnesses ? (n_voters - 1) / 2 : 0; n > 0; n--)
+	{
+		struct node *node = &world.nodes[(seed->id + below(n_voters - 1)) % n_voters];
+
+		node->is_witness = true;
+	}
 }
 
 /* The seed's data may have a history of its own, and the others may begin as copies of it. */
@@ -126,6 +141,7 @@ static void form_cluster(void)
 		config_add(&config, node->id, node->store, false);
 		world.declared |= 1u << node->id;
 	}
+	choose_witnesses(n_voters, seed);
 	commit = wal_append(seed->data.written, 1 + below(4), 0);
 	world.shown = commit->commit = commit;
 	control_init(&world.control, &config);
@@ -134,14 +150,14 @@ static void form_cluster(void)
 		node->base = world.control;
 		if (node == seed)
 			node->data = data_at(seed->data.system_id, commit->checkpoint, commit);
-		else if (node->store != 0 && chance(10))
+		else if (node->store != 0 && !node->is_witness && chance(10))
 			node->data.system_id = seed->data.system_id, node->data.written = node->data.flushed =
 															 node->data.checkpoint = node->data.needed =
 																 node->data.pages = commit->checkpoint;
 	}
 	/* The operator is late in marking one of the others as replaceable. */
 	EACH_NODE (node)
-		if (node != seed && node->store != 0 && chance(10))
+		if (node != seed && node->store != 0 && !node->is_witness && chance(10))
 		{
 			node->data.is_replaceable = false;
 			for (uint32_t i = below(100); i > 0; i--)
@@ -171,7 +187,7 @@ static bool has_recovered(void)
 			return false;
 		if (node->id == control->primary_id
 				? !term_lease_is_valid(&server->lease, clock_of(node))
-				: !server->has_joined || server->receiver != RECEIVER_STREAMING ||
+				: !(server->has_joined || node->is_witness) || server->receiver != RECEIVER_STREAMING ||
 					  !control_has_flag(control, control_place(control, node->id), REPORT_IS_READY))
 			return false;
 	}
@@ -205,6 +221,17 @@ static void accept_loss_if_needed(void)
 			primary->data.is_incomplete = false;
 }
 
+/* U40: a node without room for its clone waits for the witness, which may be waiting for that clone. */
+static void add_room_if_needed(void)
+{
+	const struct control *control = &world.control;
+
+	EACH_NODE (node)
+		if (node->is_witness && control_place(control, node->id) >= 0 && control->primary_id != 0 &&
+			find_start(node, control, &node_of(control->primary_id)->data) == 0)
+			world.cramped = NULL;
+}
+
 static void await_recovery(void)
 {
 	uint64_t deadline_ms = world.now_ms + RECOVERY_MAX_MS + 5 * world.promotion_ms;
@@ -215,7 +242,10 @@ static void await_recovery(void)
 		if (world.now_ms > deadline_ms)
 			fail("the cluster does not recover");
 		if (world.now_ms > deadline_ms - RECOVERY_MAX_MS / 2)
+		{
 			accept_loss_if_needed();
+			add_room_if_needed();
+		}
 		tick();
 	}
 }
@@ -270,10 +300,12 @@ static void time_handover(void)
 	uint32_t successor = control->config.members[below(control->config.n_members)].node_id;
 	uint64_t term = control->term + 1;
 
+	if (node_of(successor)->is_witness)
+		successor = primary->id;
 	while (has_orphaned_sender(primary))
 		tick();
 	TRACE(primary, "hands over to node %u, or stops if that is itself", successor);
-	world.is_handing_over = true;
+	world.needless_clone = "a node clones after a clean handover";
 	if (successor == primary->id)
 		primary->server.stop_ms = world.now_ms + 200 + below(800);
 	else
@@ -287,6 +319,95 @@ static void time_handover(void)
 		fail("the successor does not win after a clean handover");
 }
 
+/* U51: a primary that crashes or resigns, and restarts promptly, does not diverge, however long its replay takes. */
+static void time_restart(void)
+{
+	struct node *primary = node_of(world.control.primary_id);
+	uint64_t term = world.control.term + 1;
+
+	TRACE(primary, "restarts");
+	world.needless_clone = "a node clones after a prompt restart of the primary";
+	if (world.control.voters.size >= 3 && chance(30))
+		primary->stalled_ms[STALL_UNFIT] = world.now_ms + 100;
+	else
+		server_stop(primary, below(500));
+	if (world.control.voters.size >= 3 && chance(50))
+		primary->stalled_ms[STALL_REPLAY] = world.now_ms + below(chance(50) ? 1000 : 10000);
+	await_write(term, 2 * DEFAULT_TIMEOUT_MS);
+	await_recovery();
+}
+
+static void pass_time(uint32_t duration_ms)
+{
+	for (uint32_t ms = 0; ms < duration_ms; ms += TICK_MS)
+		tick();
+}
+
+/* Returns a voter that is neither of these, and a witness if possible. */
+static struct node *third_voter(const struct node *a, const struct node *b)
+{
+	struct node *third = NULL;
+
+	EACH_NODE (node)
+		if ((world.declared >> node->id & 1) != 0 && node != a && node != b &&
+			(third == NULL || node->is_witness))
+			third = node;
+	return third;
+}
+
+/* U50: the primary is killed when only the witness has its last commits. */
+static void time_fetch(void)
+{
+	struct node *primary = node_of(world.control.primary_id);
+	struct node *standby = third_voter(primary, third_voter(primary, NULL));
+	uint32_t lag_ms = 100 + below(1500);
+
+	TRACE(standby, "falls behind, and then the primary is killed");
+	standby->stalled_ms[STALL_RECEIVE] = world.now_ms + lag_ms;
+	pass_time(lag_ms - TICK_MS);
+	server_stop(primary, 10000);
+	await_write(world.control.term + 1, 3000);
+}
+
+/* U48, U52: a former primary has diverged, and commits depend on it during its clone.  One clone must do. */
+static void time_clone(void)
+{
+	struct node *former = node_of(world.control.primary_id);
+
+	TRACE(former, "diverges");
+	former->stalled_ms[STALL_WAL_LINK] = world.now_ms + 500;
+	former->stalled_ms[STALL_CLONE] = UINT64_MAX;
+	pass_time(400);
+	server_stop(former, 60000);
+	await_write(world.control.term + 1, 3000);
+	pass_time(below(3000));
+	former->start_ms = world.now_ms;
+	pass_time(chance(50) ? below(3000) : 0);
+	server_stop(third_voter(former, node_of(world.control.primary_id)), 20000);
+	await_write(world.control.term, 5000);
+	former->stalled_ms[STALL_CLONE] = former->n_copies = former->n_restarts = 0;
+	await_recovery();
+	if (former->n_copies > 1)
+		fail("a node that has stored WAL clones twice");
+}
+
+static void time_last_fault(void)
+{
+	uint32_t n_voters = world.control.voters.size;
+	bool can_store = world.now_ms >= world.upgrade_ms;
+
+	if (can_store && chance(20))
+		time_restart();
+	else if (can_store && n_voters == 3 && chance(25))
+		time_clone();
+	else if (n_voters == 3 && control_witnesses(&world.control) != 0 && chance(30))
+		time_fetch();
+	else if (n_voters >= 3 && chance(60))
+		time_failover();
+	else
+		time_handover();
+}
+
 /* A reload reaches the nodes one by one, and at any moment between two renewals. */
 static void change_timeouts(uint32_t timeout_ms)
 {
@@ -298,8 +419,7 @@ static void change_timeouts(uint32_t timeout_ms)
 		for (uint32_t n = below(DEFAULT_TIMEOUT_MS / 4 / TICK_MS); n > 0; n--)
 			tick();
 	}
-	for (uint32_t ms = 0; ms < 2 * DEFAULT_TIMEOUT_MS; ms += TICK_MS)
-		tick();
+	pass_time(2 * DEFAULT_TIMEOUT_MS);
 	if (world.control.term != term)
 		fail("a change of the timeout costs a term");
 }
@@ -312,8 +432,7 @@ static void run(uint64_t seed)
 		tick();
 	end_faults();
 	if (world.is_ruinous)
-		for (uint32_t calm_ms = 0; calm_ms < RUIN_CALM_MS; calm_ms += TICK_MS)
-			tick();
+		pass_time(RUIN_CALM_MS);
 	else
 		await_recovery();
 	if (world.hazard != NULL)
@@ -325,10 +444,7 @@ static void run(uint64_t seed)
 		change_timeouts(20 * DEFAULT_TIMEOUT_MS);
 		change_timeouts(DEFAULT_TIMEOUT_MS);
 	}
-	if (world.control.voters.size >= 3 && chance(60))
-		time_failover();
-	else
-		time_handover();
+	time_last_fault();
 }
 
 int main(int argc, char **argv)

@@ -56,14 +56,42 @@ void oracle_receive(const struct node *node, Wal record)
 		fail("a standby mixes two histories");
 }
 
+/* Stored WAL counts from the beginning of its history, because oracle_omit() has judged what precedes it. */
+void oracle_hold(const struct node *node, Wal wal, bool as_data)
+{
+	if (has_cluster_data(node) && position_is_before(position_of(world.newest), position_of(wal)))
+		world.newest = wal;
+	for (; wal != NULL && (world.holders[as_data][wal->number] >> node->id & 1) == 0; wal = wal->parent)
+	{
+		world.holders[false][wal->number] |= 1u << node->id;
+		world.holders[as_data][wal->number] |= 1u << node->id;
+	}
+}
+
+/* U48, U49: the node does without the WAL up to this record.  That of an abandoned timeline is of no use to anyone. */
+void oracle_omit(const struct node *node, Wal wal, bool as_data)
+{
+	const struct control *control = &node->server.control;
+	uint32_t holders = world.holders[as_data][wal_common(wal, world.newest)->number];
+	uint32_t places = 0;
+
+	for (uint32_t i = 0; i < control->config.n_members; i++)
+		places |= (holders >> control->config.members[i].node_id & 1) << i;
+	if (!voters_have_majority(control->voters, places) || !voters_have_majority(control->next_voters, places))
+		fail(as_data ? "stored WAL is given up before a majority has had it as data"
+					 : "stored WAL begins after WAL that no majority has had");
+}
+
 void oracle_clone(const struct node *node)
 {
 	const struct data *data = &node->data;
 	const struct server *server = &node->server;
 
-	if (world.is_handing_over)
-		fail("a node clones after a clean handover");
-	if (data->is_replaceable || data->is_incomplete ||
+	if (world.needless_clone != NULL)
+		fail(world.needless_clone);
+	if (node->is_witness)
+		fail("a witness clones");
+	if (data->is_replaceable || data->is_incomplete || node->has_stored ||
 		position_is_before(position_of(data->flushed), node->lost))
 		return;
 	if (data->system_id != world.control.system_id)

@@ -141,7 +141,7 @@ void start(uint32_t id)
 								   .received = end};
 }
 
-/* Steps until the state is stable, and returns the last action.  Like the real host, it takes stock only while that can matter. */
+/* Steps until the state is stable, and returns the last action.  Like the real host, it has no stock once the receiver is released. */
 enum steward_action step(void)
 {
 	enum steward_action last = ACTION_NONE;
@@ -155,7 +155,8 @@ enum steward_action step(void)
 		EXPECT(++n_steps < 20);
 		before = steward.state;
 		action = steward_step(&steward, &lease, &facts);
-		if (action == ACTION_FOLLOW || action == ACTION_CLONE || action == ACTION_PROMOTE)
+		if (action == ACTION_FOLLOW || action == ACTION_STORE || action == ACTION_FETCH ||
+			action == ACTION_PROMOTE)
 			facts.stock = NULL;
 		if (action == ACTION_CLONE)
 			facts.clone = JOB_PENDING;
@@ -185,10 +186,11 @@ uint32_t ask_after(uint64_t delay_ms)
 	return ask();
 }
 
+/* Nearly every vote comes with an offer, so this leaves that flag out. */
 uint32_t reported_flags(void)
 {
 	ask();
-	return command.report.flags;
+	return command.report.flags & ~(uint32_t) REPORT_OFFERS_WAL;
 }
 
 void publish(enum control_kind kind)

@@ -451,7 +451,8 @@ static void incomplete_standby(void)
 	stock.replayed = stock.needed = facts.position;
 	park();
 	publish(CONTROL_REPORT);
-	EXPECT(command.report.flags == (REPORT_VOTES | REPORT_IS_INCOMPLETE) && step() == ACTION_CLONE);
+	EXPECT(command.report.flags == (REPORT_VOTES | REPORT_OFFERS_WAL | REPORT_IS_INCOMPLETE) &&
+		   step() == ACTION_CLONE);
 }
 
 static void start_diverged(void)

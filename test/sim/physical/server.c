@@ -15,11 +15,14 @@ void server_describe(const struct node *node)
 
 	trace(node,
 		  "is %s, place %d: system %" PRIu64 ", history %u, WAL %u/%" PRIu64 ", needed %" PRIu64
-		  ", floor %u/%" PRIu64 ", noted %" PRIu64 ", excused %" PRIu64,
+		  ", floor %u/%" PRIu64 ", noted %" PRIu64 ", excused %" PRIu64 ", stored %" PRIu64 " to %u/%" PRIu64
+		  "%s",
 		  node->server.life != 0 ? state_names[node->server.steward.state] : "down", place, data->system_id,
 		  data->newest_timeline, data->flushed->position.timeline, lsn_of(data->flushed),
 		  lsn_of(data->needed), floor.timeline, floor.lsn, node->notes.acknowledged.lsn,
-		  node->notes.excused.lsn);
+		  node->notes.excused.lsn, node->notes.stored.first_lsn,
+		  position_of(node->notes.stored.last).timeline, lsn_of(node->notes.stored.last),
+		  node->is_witness ? ", a witness" : "");
 }
 
 /* ---------------------------------------------------------------- starting and stopping */
@@ -98,18 +101,24 @@ static void gather(struct node *node, struct steward_facts *facts, struct wal_st
 		.has_log = node->base.slot <= control->durable_slot,
 		.is_unfit = is_stalled(node, STALL_UNFIT) || node->data.is_incomplete,
 		.is_incomplete = node->data.is_incomplete,
+		.is_witness = node->is_witness,
+		.can_store = world.now_ms >= world.upgrade_ms,
 		.is_stopping = server->stop_ms != 0,
 		.is_in_recovery = !server->is_primary && !node->data.is_rogue,
 		.position = server->replayed->position,
 		.keep_lsn = lsn_of(server->is_primary ? node->data.checkpoint : server->replayed),
 		.verdict = server->verdict_term == control->term ? server->verdict : VERDICT_NONE,
 		.is_streaming = server->receiver == RECEIVER_STREAMING,
-		.received = node->data.flushed->position,
+		.stored = server->stored,
+		.received = node->is_witness ? server->stored : node->data.flushed->position,
 		.received_ms = server->received_ms,
 		.clone = server->clone,
 		.needs_room = lacks_room(node)};
 	for (uint32_t i = 0; i < control->config.n_members; i++)
 		facts->live |= (uint32_t) log_connects(node, node_of(control->config.members[i].node_id)) << i;
+	if (!server->has_parked && has_cluster_data(node) &&
+		node->data.flushed->position.timeline == node->led_term)
+		facts->unreplayed = node->data.flushed->position;
 	if (server->is_primary)
 		gather_senders(node, facts);
 	else if (server->receiver == RECEIVER_PARKED)
@@ -150,6 +159,18 @@ static void terminate_senders(struct server *server, uint32_t spared_id)
 		sender->is_exiting |= sender->standby != NULL && sender->standby->id != spared_id;
 }
 
+static void install(struct node *node, const struct steward_facts *facts)
+{
+	struct notes *notes = &node->notes;
+
+	oracle_copy(node);
+	notes->excused = steward_excuse(&node->server.steward, facts);
+	notes->synced = notes->acknowledged = position_max(notes->acknowledged, notes->excused);
+	node->data = node->server.staged;
+	node->has_stored = false;
+	node->led_term = 0;
+}
+
 static void restart(struct node *node, enum steward_action action, const struct steward_facts *facts)
 {
 	const struct control *control = &node->server.control;
@@ -158,8 +179,6 @@ static void restart(struct node *node, enum steward_action action, const struct 
 	if (action == ACTION_RESTART && node->server.stop_ms != 0)
 		return;
 	oracle_restart(node);
-	if (action == ACTION_INSTALL)
-		oracle_copy(node);
 	if (action == ACTION_DISCARD)
 		oracle_discard(node);
 	if (action == ACTION_DISCARD && !steward_has_lost_wal(&node->server.steward, facts))
@@ -167,17 +186,35 @@ static void restart(struct node *node, enum steward_action action, const struct 
 	if (action == ACTION_FORGET)
 		node->data.newest_timeline = node->server.steward.stock.needed.timeline;
 	else if (action == ACTION_INSTALL)
-		node->data = node->server.staged;
+		install(node, facts);
 	else if (action == ACTION_DISOWN || action == ACTION_DISCARD)
 		disown(node);
 	server_stop(node, 100 + below(200));
+}
+
+static void release_receiver(struct node *node, enum steward_action errand, const struct steward_facts *facts)
+{
+	struct server *server = &node->server;
+
+	if (server->receiver != RECEIVER_PARKED)
+		fail("a receiver gets an errand although it is not parked");
+	if (errand != ACTION_FOLLOW && !facts->can_store)
+		fail("a node stores or fetches WAL before all members can");
+	server->is_fencing = false;
+	server->receiver = RECEIVER_CONNECTING;
+	server->errand = errand;
+	server->has_lost_wal = steward_has_lost_wal(&server->steward, facts);
+	if (errand == ACTION_FETCH)
+		TRACE(node, "fetches from node %u", server->steward.donor_id);
+	else
+		node->led_term = 0;
 }
 
 static void perform(struct node *node, enum steward_action action, const struct steward_facts *facts)
 {
 	struct server *server = &node->server;
 
-	if (action == ACTION_FOLLOW || action == ACTION_CLONE)
+	if (action == ACTION_FOLLOW || action == ACTION_STORE || action == ACTION_CLONE)
 	{
 		server->source = node_of(server->control.primary_id);
 		server->source_term = server->control.term;
@@ -186,20 +223,20 @@ static void perform(struct node *node, enum steward_action action, const struct 
 	{
 		case ACTION_NONE:
 		case ACTION_END_TERM:
-		case ACTION_STORE:
-		case ACTION_FETCH:
 			break;
 		case ACTION_FENCE:
 			server->is_fencing = true;
 			break;
 		case ACTION_FOLLOW:
-			server->is_fencing = false;
-			server->receiver = RECEIVER_CONNECTING;
+		case ACTION_STORE:
+		case ACTION_FETCH:
+			release_receiver(node, action, facts);
 			break;
 		case ACTION_CLONE:
 			oracle_clone(node);
 			server->is_cloning = true;
 			server->clone = JOB_PENDING;
+			server->staged.system_id = 0;
 			break;
 		case ACTION_STOP_CLONE:
 			server->is_cloning = false;

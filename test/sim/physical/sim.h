@@ -34,6 +34,7 @@ struct record
 	Wal checkpoint; /* likewise */
 	uint64_t slot;  /* the rows of the log are applied through this one */
 	uint32_t writer;
+	uint32_t number; /* among all records */
 };
 
 struct data
@@ -51,12 +52,20 @@ struct data
 	uint64_t oldest_lsn;
 };
 
+/* Stored WAL (U48).  Like a data directory's "oldest_lsn", the first position is the earliest from which another node can go on. */
+struct run
+{
+	uint64_t first_lsn;
+	Wal last; /* NULL if there is none */
+};
+
 /* These are kept beside the data, and survive a clone. */
 struct notes
 {
 	struct wal_position acknowledged;
 	struct wal_position synced; /* what a power loss leaves of that */
 	struct wal_position excused;
+	struct run stored;
 };
 
 /* A sender can outlive its receiver, and an acknowledgment can be on its way for that long. */
@@ -96,6 +105,8 @@ struct server
 
 	Wal replayed;
 	enum receiver_state receiver;
+	enum steward_action errand; /* of the receiver: ACTION_FOLLOW, ACTION_STORE or ACTION_FETCH */
+	bool has_parked;
 	bool is_fencing;
 	struct node *source; /* of the stream or the clone */
 	uint64_t source_term;
@@ -108,6 +119,11 @@ struct server
 	bool is_cloning;
 	enum job_state clone;
 	struct data staged;
+
+	bool has_lost_wal;   /* as of ACTION_STORE */
+	struct run incoming; /* what the stored WAL will be after the next flush */
+	Wal flushed;         /* of that stream */
+	struct wal_position stored;
 
 	uint64_t term; /* in which it was told to promote */
 	bool is_primary;
@@ -135,6 +151,7 @@ enum stall
 	STALL_WAL_LINK, /* nodes with this one reach only each other */
 	STALL_LOG_LINK, /* likewise */
 	STALL_UNFIT,
+	STALL_CLONE,
 	STALLS
 };
 
@@ -142,6 +159,7 @@ struct node
 {
 	uint32_t id;
 	uint32_t store; /* 0 if the machine is not in use */
+	bool is_witness;
 	uint32_t clock_percent;
 	uint32_t timeout_ms;
 	enum stall weakness; /* this activity is slow for as long as there are faults */
@@ -153,6 +171,8 @@ struct node
 	struct notes image_notes;
 	struct wal_position lost;         /* the end of its WAL before the last damage */
 	struct wal_position acknowledged; /* in truth */
+	bool has_stored;                  /* since its last clone */
+	uint64_t led_term;                /* 0 unless its last role was that of the primary */
 	struct control base;
 	uint64_t learned_slot;
 	struct paxos_config config; /* that of its consensus core, which can be ahead of its fold */
@@ -198,13 +218,18 @@ struct world
 	uint32_t write_percent;
 	uint32_t timeout_ms;
 	bool has_pulses;
+	bool has_witnesses;
+	uint64_t upgrade_ms;  /* from then on, nodes can store and fetch WAL */
 	struct node *cramped; /* its disk has no room for a second copy of the data; or NULL */
 
 	/* The oracle's */
 	Wal shown;
 	const char *hazard; /* it fails the run at its end, so that a loss that follows from it shows first */
 	Wal acknowledged;
-	bool is_handing_over; /* and nothing disturbs that */
+	Wal newest;                 /* the last record of the latest timeline */
+	const char *needless_clone; /* how a clone fails the run, if there is to be none */
+	uint8_t holders
+		[2][RECORDS_MAX]; /* a bit for the ID of each node that has had the record: in any way, and as data */
 	uint8_t begun[SLOTS_MAX];
 };
 
@@ -231,6 +256,8 @@ void oracle_show(Wal wal);
 void oracle_join(const struct node *node);
 void oracle_promote(const struct node *node, uint32_t timeline);
 void oracle_receive(const struct node *node, Wal record);
+void oracle_hold(const struct node *node, Wal wal, bool as_data);
+void oracle_omit(const struct node *node, Wal wal, bool as_data);
 void oracle_clone(const struct node *node);
 void oracle_discard(const struct node *node);
 void oracle_restart(struct node *node);
@@ -256,9 +283,20 @@ struct wal_stock stock_of(const struct node *node);
 bool serves_term(const struct node *source, uint64_t term, const struct node *client);
 bool lacks_room(const struct node *node);
 void flush_wal(struct node *node);
+struct sender *admit(struct node *primary, struct node *node);
+void acknowledge(struct node *node, Wal flushed);
 void run_standby(struct node *node);
 void run_primary(struct node *node);
 bool has_shut_down(struct node *node);
+
+/* store.c */
+bool has_cluster_data(const struct node *node);
+void remove_replayable_wal(struct node *node);
+uint64_t find_start(const struct node *node, const struct control *control, const struct data *source);
+void connect_to_store(struct node *node);
+void flush_stored_wal(struct node *node);
+void store_stream(struct node *node, bool is_open);
+void fetch_wal(struct node *node);
 
 /* server.c */
 void server_stop(struct node *node, uint32_t down_ms);
@@ -294,6 +332,11 @@ static inline uint64_t lsn_of(Wal wal)
 static inline uint64_t clock_of(const struct node *node)
 {
 	return 1000000 * (uint64_t) node->id + world.now_ms * node->clock_percent / 100;
+}
+
+static inline bool is_storing(const struct server *server)
+{
+	return server->errand == ACTION_STORE && server->receiver == RECEIVER_STREAMING;
 }
 
 static inline bool is_stalled(const struct node *node, enum stall stall)

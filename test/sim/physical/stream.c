@@ -32,12 +32,13 @@ struct wal_stock stock_of(const struct node *node)
 void flush_wal(struct node *node)
 {
 	node->data.flushed = node->data.written;
+	oracle_hold(node, node->data.flushed, true);
 }
 
-static void note_acknowledgment(struct node *node)
+static void note_acknowledgment(struct node *node, Wal flushed)
 {
-	node->acknowledged = position_max(node->acknowledged, position_of(node->data.flushed));
-	node->notes.acknowledged = position_max(node->notes.acknowledged, position_of(node->data.flushed));
+	node->acknowledged = position_max(node->acknowledged, position_of(flushed));
+	node->notes.acknowledged = position_max(node->notes.acknowledged, position_of(flushed));
 	if (chance(5))
 		node->notes.synced = node->notes.acknowledged;
 }
@@ -63,7 +64,7 @@ static enum stream_verdict judge(const struct node *primary, const struct wal_st
 	return stock->replayed.lsn < primary->data.oldest_lsn ? VERDICT_TOO_OLD : VERDICT_NONE;
 }
 
-static struct sender *admit(struct node *primary, struct node *node)
+struct sender *admit(struct node *primary, struct node *node)
 {
 	struct server *server = &primary->server;
 	struct sender *vacant = NULL;
@@ -86,10 +87,10 @@ static struct sender *admit(struct node *primary, struct node *node)
 	return vacant;
 }
 
-static void acknowledge(struct node *node)
+void acknowledge(struct node *node, Wal flushed)
 {
-	note_acknowledgment(node);
-	node->server.upstream->in_transit_lsn = lsn_of(node->data.flushed);
+	note_acknowledgment(node, flushed);
+	node->server.upstream->in_transit_lsn = lsn_of(flushed);
 }
 
 static void connect_receiver(struct node *node)
@@ -113,36 +114,48 @@ static void connect_receiver(struct node *node)
 	server->receiver = RECEIVER_STREAMING;
 	server->connection = server->upstream->connection;
 	node->data.newest_timeline = primary->data.newest_timeline;
-	acknowledge(node);
+	acknowledge(node, node->data.flushed);
+}
+
+static void follow_stream(struct node *node, bool is_open)
+{
+	struct data *data = &node->data;
+
+	if (is_open && data->flushed != data->written && proceeds(node, STALL_FLUSH))
+		flush_wal(node);
+	if (is_open && node->server.upstream->in_transit_lsn != lsn_of(data->flushed))
+		acknowledge(node, data->flushed);
+	remove_replayable_wal(node);
 }
 
 static void receive(struct node *node)
 {
 	struct server *server = &node->server;
-	struct data *data = &node->data;
+	Wal *written = is_storing(server) ? &server->incoming.last : &node->data.written;
 	const struct data *source = &server->source->data;
 	bool is_open = server->upstream->connection == server->connection;
 
-	if (is_open && data->flushed != data->written && proceeds(node, STALL_FLUSH))
-		flush_wal(node);
-	if (is_open && server->upstream->in_transit_lsn != lsn_of(data->flushed))
-		acknowledge(node);
+	if (is_storing(server))
+		store_stream(node, is_open);
+	else
+		follow_stream(node, is_open);
 	if (is_stalled(node, STALL_WAL_LINK) != is_stalled(server->source, STALL_WAL_LINK) ||
 		!proceeds(node, STALL_RECEIVE))
 		return;
-	if (!is_open || lsn_of(data->written) < source->oldest_lsn)
+	if (!is_open || lsn_of(*written) < source->oldest_lsn)
 	{
 		/* A machine that dies does not close its connections. */
 		server->is_fencing |= is_running(server->source) || chance(1);
 		return;
 	}
 	for (uint32_t n = 1 + below(world.is_calm ? 50 : 6);
-		 n > 0 && is_running(server->source) && lsn_of(data->written) < lsn_of(source->flushed); n--)
+		 n > 0 && is_running(server->source) && lsn_of(*written) < lsn_of(source->flushed); n--)
 	{
-		Wal record = wal_at(source->flushed, lsn_of(data->written) + 1);
+		Wal record = wal_at(source->flushed, lsn_of(*written) + 1);
 
-		oracle_receive(node, record);
-		data->written = record;
+		if (!is_storing(server))
+			oracle_receive(node, record);
+		*written = record;
 		server->received_ms = clock_of(node);
 	}
 }
@@ -177,7 +190,9 @@ static void promote(struct node *node)
 		server->visible = server->replayed;
 		return;
 	}
-	data->written = data->flushed = wal_append(server->replayed, timeline, node->id);
+	data->written = wal_append(server->replayed, timeline, node->id);
+	flush_wal(node);
+	node->led_term = timeline;
 	server->is_primary = true;
 }
 
@@ -195,32 +210,51 @@ static void copy_primary(struct node *node)
 
 	if (!serves_term(server->source, server->source_term, node) || source->is_incomplete || lacks_room(node))
 		server->clone = JOB_FAILED;
-	else if (chance(10))
-	{
+	else if (chance(10) && !is_stalled(node, STALL_CLONE))
 		server->staged = data_at(source->system_id, source->checkpoint, source->flushed);
-		server->clone = JOB_DONE;
-	}
+}
+
+static void run_receiver(struct node *node)
+{
+	struct server *server = &node->server;
+
+	if (server->receiver == RECEIVER_STREAMING)
+		receive(node);
+	else if (server->receiver != RECEIVER_CONNECTING || !proceeds(node, STALL_RECEIVE))
+		return;
+	else if (server->errand == ACTION_FOLLOW)
+		connect_receiver(node);
+	else if (server->errand == ACTION_STORE)
+		connect_to_store(node);
+	else
+		fetch_wal(node);
 }
 
 void run_standby(struct node *node)
 {
 	struct server *server = &node->server;
 
-	if (server->receiver == RECEIVER_CONNECTING && proceeds(node, STALL_RECEIVE))
-		connect_receiver(node);
-	else if (server->receiver == RECEIVER_STREAMING)
-		receive(node);
+	run_receiver(node);
 	if (server->is_fencing && server->receiver > RECEIVER_PARKED && proceeds(node, STALL_FLUSH))
 	{
+		if (is_storing(server))
+			flush_stored_wal(node);
 		flush_wal(node);
 		server->receiver = RECEIVER_ABSENT;
 	}
 	if (server->replayed != node->data.flushed && proceeds(node, STALL_REPLAY))
 		replay(node);
 	if (server->receiver == RECEIVER_ABSENT && server->replayed == node->data.flushed)
+	{
 		server->receiver = RECEIVER_PARKED;
-	if (server->is_cloning && server->clone == JOB_PENDING)
+		server->has_parked = true;
+		remove_replayable_wal(node);
+	}
+	/* The copy's WAL ends a while before it is complete. */
+	if (server->is_cloning && server->clone == JOB_PENDING && server->staged.system_id == 0)
 		copy_primary(node);
+	else if (server->is_cloning && server->clone == JOB_PENDING && chance(20))
+		server->clone = JOB_DONE;
 	if (server->term != 0 && world.now_ms >= server->promoted_ms && proceeds(node, STALL_FLUSH))
 		promote(node);
 }
@@ -299,7 +333,7 @@ void run_primary(struct node *node)
 	if (data->flushed != data->written && proceeds(node, STALL_FLUSH))
 	{
 		flush_wal(node);
-		note_acknowledgment(node);
+		note_acknowledgment(node, data->flushed);
 		if (chance(20))
 			data->pages = data->flushed;
 		if (data->flushed->checkpoint != data->checkpoint)

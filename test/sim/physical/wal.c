@@ -16,6 +16,7 @@ struct record *wal_append(Wal parent, uint32_t timeline, uint32_t writer)
 	record->position = (struct wal_position){timeline, lsn_of(parent) + 1};
 	record->parent = parent;
 	record->writer = writer;
+	record->number = world.n_records - 1;
 	return record;
 }
 
