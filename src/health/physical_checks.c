@@ -123,7 +123,16 @@ static bool is_any_out_of_room(const Evidence *evidence)
 	return false;
 }
 
-/* U49 */
+static bool is_data_node_away(const Evidence *evidence)
+{
+	for (const NodeEvidence *node = evidence->nodes; node < evidence->nodes + evidence->n_nodes; node++)
+		if (node->status->voter && !node->wal.is_witness && node->wal.state != MEMBER_PRIMARY &&
+			node->wal.state != MEMBER_STREAMING)
+			return true;
+	return false;
+}
+
+/* U49: any burst of writes gives an estimate, which means little while all data nodes follow. */
 void check_witness_disk(Checker *checker)
 {
 	const NodeEvidence *node = checker->node;
@@ -132,7 +141,8 @@ void check_witness_disk(Checker *checker)
 		report(checker, DEGRADED,
 			   psprintf("Node %u has almost no room left for the WAL that it stores.", node->id),
 			   RELIEVE_WITNESS);
-	else if (node->wal.is_witness && node->details.archive_left_s != 0)
+	else if (node->wal.is_witness && node->details.archive_left_s != 0 &&
+			 (is_data_node_away(checker->evidence) || (node->vitals & VITAL_DATA_DISK_LOW) != 0))
 		report(checker, DEGRADED,
 			   psprintf("Node %u, a witness, is keeping WAL that a data node lacks. At the current rate, its "
 						"disk is full in about %s.",

@@ -206,7 +206,7 @@ static void plan_server(struct setup *setup, const struct departure *departure)
 static void delete_files(struct setup *setup, const struct departure *departure)
 {
 	const char *command =
-		"rm -rf paxoskv pg_wal/pgsql_tmp_run " RESTORED_FILE " " REPLACE_SIGNAL_FILE " " RESET_SIGNAL_FILE;
+		"rm -rf paxoskv pg_wal/pgsql_tmp_stored " RESTORED_FILE " " REPLACE_SIGNAL_FILE " " RESET_SIGNAL_FILE;
 	const char *secrets =
 		departure->keeps || departure->id[0] == '\0' ? "secret,password" : "secret,password,ca.key";
 

@@ -206,9 +206,9 @@ bool local_runs_physical_mode(struct setup *setup)
 
 bool local_is_witness(struct setup *setup)
 {
-	return sql_is_true(&setup->local,
-					   "SELECT current_setting('paxoskv.witness', true) = 'on' AND pg_is_in_recovery()"
-					   " AND to_regrole('" DBA_ROLE "') IS NULL");
+	return first_value(sql_try(
+			   &setup->local,
+			   "SELECT current_setting('paxoskv.witness', true) = 'on' AND pg_is_in_recovery()"))[0] == 't';
 }
 
 bool local_is_standby(struct setup *setup)

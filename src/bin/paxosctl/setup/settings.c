@@ -570,7 +570,7 @@ void settings_plan_node(struct setup *setup, const struct node_spec *node)
 	plan_restart_setting(setup, node, "paxoskv.listen", address_text(listen));
 	if (node->is_physical)
 		plan_restart_setting(setup, node, "paxoskv.physical", "on");
-	if (node->is_witness || strcmp(sql_setting(&setup->local, "paxoskv.witness"), "on") == 0)
+	if (node->is_witness || find_file(setup, "paxoskv.witness")[0] != '\0')
 		plan_restart_setting(setup, node, "paxoskv.witness", node->is_witness ? "on" : "off");
 	if (node->is_physical)
 		plan_copy(setup, node, "paxoskv.relay_roles",

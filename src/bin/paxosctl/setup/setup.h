@@ -197,7 +197,6 @@ bool local_has_file(const struct setup *setup, const char *name);
 /* False if paxoskv is inactive after a restore. */
 bool local_is_preloaded(struct setup *setup);
 bool local_runs_physical_mode(struct setup *setup);
-/* paxoskv.witness has no effect on a server with the cluster's data, which would include DBA_ROLE. */
 bool local_is_witness(struct setup *setup);
 bool local_is_standby(struct setup *setup);
 void local_refuse_standby(struct setup *setup);

@@ -20,6 +20,10 @@ bool standby_connect_to_primary(struct setup *setup, struct connection *node, co
 	static const char text[] = "SELECT coalesce(sender_host, nullif(pg_is_in_recovery(), true)::text), "
 							   "sender_port, current_database()"
 							   " FROM (SELECT) AS one LEFT JOIN pg_stat_wal_receiver ON status = 'streaming'";
+	/* The stream of a witness does not show in that view. */
+	static const char on_witness[] = "SELECT a[1], a[2], current_database() FROM (SELECT) AS one LEFT JOIN "
+									 "paxoskv.stat_physical ON state = 'primary',"
+									 " regexp_match(translate(sql_address, '[]', ''), '(.*):(.*)') AS a";
 	int64_t until = now_ms() + PRIMARY_MS;
 
 	for (const PGresult *row;; setup_pause())
@@ -27,7 +31,9 @@ bool standby_connect_to_primary(struct setup *setup, struct connection *node, co
 		/* The clock is read before the attempt, so that the last attempt always reports its error. */
 		bool is_last = now_ms() >= until;
 
-		row = may_fail || !is_last ? sql_try(node, text) : sql_rows(node, text);
+		row = sql_run(node, may_fail || !is_last,
+					  (const char *const[]){
+						  node == &setup->local && local_is_witness(setup) ? on_witness : text, NULL});
 		if (row != NULL && !PQgetisnull(row, 0, 0) && PQgetisnull(row, 0, 1))
 			return true;
 		if (is_last && may_fail)
@@ -86,7 +92,7 @@ static const char *find_data(struct setup *setup, const struct node_spec *node)
 }
 
 /* G14: the second node of a cluster has no vote yet, but gets it together with the third. */
-static void check_layout(struct setup *setup, const struct node_spec *node)
+static void check_witness(struct setup *setup, const struct node_spec *node)
 {
 	static const char text[] =
 		"SELECT count(*) FILTER (WHERE NOT is_witness) <= count(*) FILTER (WHERE is_witness) + 1,"
@@ -96,6 +102,11 @@ static void check_layout(struct setup *setup, const struct node_spec *node)
 		"paxoskv.nodes WHERE voter))";
 	const PGresult *row = sql_rows(&setup->member, text, node->id);
 
+	if (!sql_is_true(
+			&setup->member,
+			"SELECT true FROM paxoskv.kv WHERE partition = 'paxoskv:cluster' AND key ~ '^version/([89]|..)'"))
+		setup_fail("a witness cannot join until all nodes have been upgraded to paxoskv 0.8.0\nHINT:  "
+				   "Upgrade the others, and start those that are down.");
 	if (first_value(row)[0] == 't')
 		setup_fail("the voters with data must outnumber the witnesses\nDETAIL:  Only %s of %s voters would "
 				   "have data.\n"
@@ -112,7 +123,7 @@ void standby_check(struct setup *setup, struct node_spec *node)
 						   : "";
 
 	if (node->is_witness)
-		check_layout(setup, node);
+		check_witness(setup, node);
 	if (data[0] != '\0')
 		setup_fail("this server is not empty: it has %s\nHINT:  %s", data,
 				   node->is_witness
