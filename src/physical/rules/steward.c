@@ -95,12 +95,6 @@ static bool had_more_wal(const struct wal_stock *stock, const struct steward_fac
 		   !position_equals(had, stock->excused);
 }
 
-/* U17: data that ends too early may have changes that its WAL does not show, so only a clone repairs it. */
-static bool is_data_short(const struct wal_stock *stock, const struct steward_facts *facts)
-{
-	return !has_unused_timeline(stock, facts->control) && had_more_wal(stock, facts);
-}
-
 /* U16: WAL that has been given up on purpose is covered by the floor. */
 bool steward_has_lost_wal(const struct steward *steward, const struct steward_facts *facts)
 {
@@ -188,12 +182,11 @@ static bool is_elected(const struct turn *t)
 	return t->control->primary_id == t->facts->node_id && t->control->primary_life == t->facts->life;
 }
 
-/* U15: a node that cannot follow the primary as it is has only this way back. */
+/* U15: a node that cannot follow the primary as it is has only this way back.  Data that ends too early may be ahead of its WAL (U17). */
 static bool needs_clone(const struct turn *t)
 {
-	return steward_is_foreign(&t->steward->stock, t->control) ||
-		   is_data_short(&t->steward->stock, t->facts) || t->facts->verdict != VERDICT_NONE ||
-		   t->facts->is_incomplete;
+	return steward_is_foreign(&t->steward->stock, t->control) || had_more_wal(&t->steward->stock, t->facts) ||
+		   t->facts->verdict != VERDICT_NONE || t->facts->is_incomplete;
 }
 
 static bool has_stored_more(const struct turn *t)
@@ -249,7 +242,7 @@ static bool is_needed_for_commits(const struct turn *t)
 /* U48: new stored WAL has to begin where a majority has all that precedes it. */
 static bool should_store(const struct turn *t)
 {
-	return t->facts->can_store && is_parked(t) && may_give_up_data(t) && !has_term_changed(t) &&
+	return t->facts->can_store && is_parked(t) && may_give_up_data(t) &&
 		   (t->facts->is_witness || (is_needed_for_commits(t) && !is_primary_incomplete(t))) &&
 		   (t->facts->stored.lsn != 0 || control_majority_lsn(t->control, false) != 0);
 }
@@ -329,7 +322,7 @@ static bool is_data_usable(const struct turn *t)
  */
 static bool is_abandoned(const struct control *control, struct wal_position position)
 {
-	if (position.timeline != control->fork.timeline || position.lsn <= control->fork.lsn)
+	if (position.lsn <= control->fork.lsn)
 		return false;
 	for (uint32_t i = 0; i < control->config.n_members; i++)
 		if (control->nodes[i].floor.timeline > position.timeline &&
@@ -414,9 +407,10 @@ static bool has_had_its_chance(const struct turn *t)
 /* U35: if the standbys cannot log in at each other either, every further term would end like this one. */
 static bool could_others_stream(const struct turn *t)
 {
-	return others_have_majority(t, REPORT_IS_CUT_OFF) &&
-		   (others_with(t, REPORT_IS_CUT_OFF) & t->control->next_voters.places & ~t->facts->inaccessible) !=
-			   0;
+	uint32_t eligible =
+		t->control->next_voters.places & ~t->facts->inaccessible & ~control_witnesses(t->control);
+
+	return others_have_majority(t, REPORT_IS_CUT_OFF) && (others_with(t, REPORT_IS_CUT_OFF) & eligible) != 0;
 }
 
 /* Resigning costs a restart, so it is only worth it if the others can go on without this node. */

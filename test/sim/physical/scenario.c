@@ -13,7 +13,8 @@ struct control_command command;
 /* Returns whether there is such a scenario. */
 bool run_scenarios(const char *name)
 {
-	static const struct scenario *const lists[] = {control_scenarios, standby_scenarios, primary_scenarios};
+	static const struct scenario *const lists[] = {control_scenarios, standby_scenarios, primary_scenarios,
+												   witness_scenarios};
 	int n_run = 0;
 
 	for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++)

@@ -30,6 +30,7 @@ struct scenario
 extern const struct scenario control_scenarios[];
 extern const struct scenario standby_scenarios[];
 extern const struct scenario primary_scenarios[];
+extern const struct scenario witness_scenarios[];
 
 /* The log.  Node N has the place N - 1, and its life is N. */
 extern struct control *const control;

@@ -178,6 +178,9 @@ static void inaccessible_standbys(void)
 	facts.inaccessible = 0x06;
 	EXPECT(step_after(2 * TIMEOUT_MS) == ACTION_NONE);
 	facts.inaccessible = 0x03;
+	vote(3, REPORT_IS_CUT_OFF | REPORT_IS_WITNESS, END_LSN);
+	EXPECT(step() == ACTION_NONE);
+	vote(3, REPORT_IS_CUT_OFF, END_LSN);
 	vote(2, 0, END_LSN);
 	EXPECT(step() == ACTION_NONE);
 	vote(2, REPORT_IS_CUT_OFF, END_LSN);

@@ -69,7 +69,7 @@ static void candidacy(void)
 	EXPECT(reported_flags() == REPORT_VOTES);
 	stock.is_consistent = true;
 	stock.system_id++;
-	EXPECT(reported_flags() == REPORT_VOTES);
+	EXPECT(reported_flags() == REPORT_VOTES && command.report.flags == REPORT_VOTES);
 }
 
 /* An election waits for the votes, so any change is reported at once. */
