@@ -70,6 +70,7 @@ subtest 'without the standby' => sub {
 	$cluster->stop(1);
 	comes_to_report($cluster, 2, 'degraded successor No other node could take over', 'the witness is no successor');
 	is(on(2, 'INSERT INTO fruit VALUES (2) RETURNING n'), 2, '... but commits go on');
+	comes_to_report($cluster, 2, 'degraded 3 witness .*is full in about \d+ .*Start or replace', '... for as long as its disk lasts');
 	$cluster->plain_server(1, @small);
 	like($cluster->set_up(1, 'join', '--witness', '--force', '-y'), qr/^2 .*$outnumber/s, 'a witness cannot replace that node');
 	like($cluster->set_up(1, 'join', '--force', '-y'), qr/^0 .*This server is node 1.*healthy/s, 'a data node can');

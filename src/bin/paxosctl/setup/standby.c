@@ -73,19 +73,24 @@ const char *standby_find_membership(struct setup *setup, const struct node_spec 
 			: "true");
 }
 
-/* Describes something that a new server would not have, or returns "". */
+/* Describes something that a new server would not have, or returns "".  A witness may already have the extension, with its database and groups. */
 static const char *find_data(struct setup *setup, const struct node_spec *node)
 {
-	const char *found = sql_value(
+	const char *own = node->is_witness ? node->database : "";
+	const char *found =
+		sql_value(&setup->local,
+				  "SELECT format('database %I', datname) FROM pg_database WHERE datname NOT IN ('postgres', "
+				  "'template0', 'template1', $1)"
+				  " UNION ALL SELECT format('role %I', rolname) FROM pg_roles WHERE oid >= 16384"
+				  " AND ($1 = '' OR rolcanlogin OR rolsuper OR rolname !~ '^paxoskv_')",
+				  own);
+	const PGresult *names = sql_rows(
 		&setup->local,
-		"SELECT format('database %I', datname) FROM pg_database WHERE datname !~ '^(postgres|template[01])$'"
-		" AND datname <> $1 UNION ALL SELECT format('role %I', rolname) FROM pg_roles WHERE oid >= 16384",
-		node->is_witness ? node->database : "");
+		"SELECT datname FROM pg_database WHERE datname IN ('template1', 'postgres', $1) ORDER BY oid", own);
 
-	for (const char *name, *rest = "template1,postgres";
-		 found[0] == '\0' && (name = next_item(&rest, ',')) != NULL;)
+	for (int i = 0; found[0] == '\0' && i < PQntuples(names); i++)
 	{
-		local_use_database(setup, name);
+		local_use_database(setup, PQgetvalue(names, i, 0));
 		found = local_find_object(setup);
 	}
 	return found;
