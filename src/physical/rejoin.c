@@ -27,6 +27,7 @@
 #include "physical/initial_sizes.h"
 #include "physical/node_file.h"
 #include "base/shared_files.h"
+#include "physical/old_files.h"
 #include "physical/rejoin.h"
 #include "physical/repository.h"
 #include "physical/tablespaces.h"
@@ -37,6 +38,8 @@
 
 /* pg_basebackup accepts no lower rate. */
 #define CLONE_RATE_MIN_KB 32
+/* What initdb and the restart need, if the old files are to stay. */
+#define EMPTY_DATA_BYTES (128 * 1024 * 1024)
 
 /* These move as a whole, and the next ones file by file.  The other directories are emptied at each start. */
 static const char *const directories[] = {"pg_commit_ts", "pg_logical", "pg_multixact", "pg_replslot",
@@ -171,6 +174,8 @@ static RejoinPhase discard_data(void)
 							 psprintf("--wal-segsize=%u", read_control_file()->xlog_seg_size >> 20));
 
 	unstage_data();
+	if (paxoskv_clone_stanza[0] != '\0' && Min(disk_room("base"), disk_room(XLOGDIR)) >= EMPTY_DATA_BYTES)
+		old_files_set_aside();
 	remove_data();
 	remove_stage();
 	if (!tunnel_run(NULL, lappend(words, psprintf("--waldir=%s/" WAL_STAGE, DataDir))))
@@ -355,6 +360,7 @@ bool rejoin_stage_clone(const struct control *control)
 	List *words = list_make5("pg_basebackup", "--dbname=" TUNNEL_CONNINFO, "--pgdata=" STAGE,
 							 "--checkpoint=fast", psprintf("--waldir=%s/" WAL_STAGE, DataDir));
 	const char *filled;
+	bool may_restore;
 	List *tablespaces;
 	List *parts;
 	ListCell *cell;
@@ -365,12 +371,20 @@ bool rejoin_stage_clone(const struct control *control)
 	file_make_directory(CLONE_LINKS);
 	foreach (cell, tablespaces)
 		words = lappend(words, map_tablespace(lfirst(cell)));
+	take_shared_setting(control, "paxoskv.clone_stanza");
+	take_shared_setting(control, "paxoskv.clone_max_rate");
+	may_restore = paxoskv_clone_stanza[0] != '\0';
+	if (old_files_stage() && may_restore)
+	{
+		if (repository_stage_clone(control))
+			return true;
+		may_restore = false;
+	}
+	empty_clone();
 	/* U40: each attempt costs the primary a checkpoint, and would fill this node's disk. */
 	if ((parts = measure_clone(control, tablespaces)) == NIL || !disk_has_room_for_clone(parts))
 		return false;
-	take_shared_setting(control, "paxoskv.clone_stanza");
-	take_shared_setting(control, "paxoskv.clone_max_rate");
-	if (paxoskv_clone_stanza[0] != '\0' && repository_stage_clone(control))
+	if (may_restore && repository_stage_clone(control))
 		return true;
 	empty_clone();
 	if (paxoskv_clone_max_rate != 0)
@@ -385,6 +399,17 @@ bool rejoin_stage_clone(const struct control *control)
 	remove_clone();
 	if (filled != NULL)
 		disk_report_filled(parts, filled);
+	return false;
+}
+
+bool rejoin_stage_first_clone(const struct control *control)
+{
+	if (paxoskv_clone_stanza[0] == '\0' || GetSystemIdentifier() != control->system_id ||
+		repository_find_objection() != NULL || !old_files_are_worth_keeping())
+		return rejoin_stage_clone(control);
+	ereport(LOG, (errmsg("paxoskv will restore a backup in place of this node's data, if the others can do "
+						 "without that")));
+	pg_atomic_write_u32(&physical_board->clone_needs_room, 1);
 	return false;
 }
 

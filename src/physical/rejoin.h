@@ -17,6 +17,8 @@ extern void rejoin_forget_cluster(void);
 
 /* A job that stages a copy of the primary, while the server runs. */
 extern bool rejoin_stage_clone(const struct control *control);
+/* U45: likewise, but a large node that has a stanza only reports that it needs room, so that it is rebuilt in place if it may be. */
+extern bool rejoin_stage_first_clone(const struct control *control);
 /* For the steward, which then restarts the server. */
 extern void rejoin_order_install(void);
 /* For the WAL keeper: frees the space of a clone that was interrupted, unless another one has begun. */

@@ -71,7 +71,8 @@ static bool run_pgbackrest(List *words)
 static bool restore_backup(void)
 {
 	List *words = list_concat(
-		list_make4("restore", "--type=none", "--no-delta", "--tablespace-map-all=" DEVNULL),
+		list_make4("restore", "--type=none", file_exists(STAGE) ? "--delta" : "--no-delta",
+				   "--tablespace-map-all=" DEVNULL),
 		list_make4("--no-link-all", "--reset-link-map", "--reset-db-include", "--reset-db-exclude"));
 	List *tablespaces = file_names_in(CLONE_LINKS);
 	ListCell *cell;
@@ -251,15 +252,20 @@ static const char *stage_backup(const struct control *control)
 }
 
 /* The same backup would fail in the same way, as when its replay meets the copy of a database (U33) or a bad record (U39), or it lacks a file (U47). */
+const char *repository_find_objection(void)
+{
+	if (repository_is_unproven())
+		return "This node has not streamed since it last restored a backup.";
+	if (file_exists(RESTORE_NOTE) && file_exists(INCOMPLETE_FILE))
+		return "The last backup that this node restored may have lacked data.";
+	return NULL;
+}
+
 bool repository_stage_clone(const struct control *control)
 {
-	const char *flaw;
+	const char *flaw = repository_find_objection();
 
-	if (repository_is_unproven())
-		flaw = "This node has not streamed since it last restored a backup.";
-	else if (file_exists(RESTORE_NOTE) && file_exists(INCOMPLETE_FILE))
-		flaw = "The last backup that this node restored may have lacked data.";
-	else
+	if (flaw == NULL)
 		flaw = stage_backup(control);
 	file_remove_tree(RESTORE_NOTE);
 	if (flaw == NULL)

@@ -101,6 +101,32 @@ subtest 'a backup from before two changes of the primary' => sub {
 	ok($repository->archive_all($cluster->node(2)), 'the node can take over, and archives');
 };
 
+subtest 'a large node' => sub {
+	my $primary = $cluster->change('CREATE TABLE still TABLESPACE early AS SELECT 1 AS n; CREATE TABLE changed AS SELECT 1 AS n; VACUUM FREEZE still');
+	my ($id) = $cluster->standbys;
+	my $inode = sub { (stat data($id) . '/' . $cluster->query($primary, "SELECT pg_relation_filepath('$_[0]')"))[1] };
+	my $enlarge = sub { system_or_bail('truncate', '--size=1G', data($id) . '/base/5/999999') };
+	back_up($cluster->node($primary));
+	$cluster->change('UPDATE changed SET n = 2');
+	my @before = map { $inode->($_) } 'still', 'pg_description';
+	append_to_file(data($id) . '/base/5/notes', 'mine');
+	$enlarge->();
+	is(rebuild(), 'backup', 'is restored');
+	is_deeply([ map { $inode->($_) } 'still', 'pg_description' ], \@before, '... in place');
+	$cluster->is_everywhere('SELECT n FROM still UNION ALL SELECT n FROM changed', "1\n2", '... and has all rows');
+	is_deeply([ map { -e data($id) . "/base/$_" ? $_ : () } qw(5/notes 5/999999 pgsql_tmp_old) ], ['5/notes'], "... and of the other files only the administrator's");
+	unlink data($id) . '/base/5/notes';
+
+	my ($other) = grep { $_ != $id } $cluster->standbys;
+	$cluster->stop($other);
+	$enlarge->();
+	$cluster->permit_replacing($id);
+	$cluster->wait_for_log($id, qr/has replaced the data directory/);
+	is($cluster->rejoins($id), 'clone', 'it keeps its data until the end if the others cannot do without it');
+	$cluster->start($other);
+	$cluster->change('DROP TABLE still');
+};
+
 subtest 'a backup that has a tablespace which was dropped since' => sub {
 	$cluster->change('ALTER TABLE fruit SET TABLESPACE pg_default; DROP TABLESPACE early');
 	like(rebuild(), qr/^primary: pgBackRest has failed/, 'is not used');
