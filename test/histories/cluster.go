@@ -30,7 +30,8 @@ type cluster struct {
 	tally   tally
 	fresh   freshReads
 	journal *os.File
-	nodes   []*node // the voters, which the faults strike
+	nodes   []*node // the voters with data
+	witness *node   // or nil
 	replica *node
 	primary *node // as of the last time that the cluster was whole
 	term    int   // likewise
@@ -61,7 +62,7 @@ func (c *cluster) check(err error) {
 func (c *cluster) note(format string, arguments ...any) {
 	line := fmt.Sprintf("%s [harness] %s\n", time.Now().Format("2006-01-02 15:04:05.000 MST"), fmt.Sprintf(format, arguments...))
 	_, _ = c.journal.WriteString(line)
-	for _, n := range c.members() {
+	for _, n := range c.machines() {
 		_, _ = n.log.file.WriteString(line)
 	}
 }
@@ -88,15 +89,24 @@ func (c *cluster) await(what string, patience time.Duration, attempt func() erro
 	}
 }
 
-func (c *cluster) members() []*node { return append(slices.Clone(c.nodes), c.replica) }
-
-// followers are all members but the primary.
-func (c *cluster) followers() []*node { return append(c.others(c.primary), c.replica) }
-
-// others are the other voters.
-func (c *cluster) others(n *node) []*node {
-	return slices.DeleteFunc(slices.Clone(c.nodes), func(other *node) bool { return other == n })
+func without(nodes []*node, n *node) []*node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(other *node) bool { return other == n })
 }
+
+// voters are the nodes that the faults strike.
+func (c *cluster) voters() []*node { return without(append(slices.Clone(c.nodes), c.witness), nil) }
+
+func (c *cluster) machines() []*node { return append(c.voters(), c.replica) }
+
+// members are the nodes that have data.
+func (c *cluster) members() []*node { return without(c.machines(), c.witness) }
+
+// followers are all of those but the primary.
+func (c *cluster) followers() []*node { return without(c.members(), c.primary) }
+
+// others are the other voters, and rivals are those of them that have data.
+func (c *cluster) others(n *node) []*node { return without(c.voters(), n) }
+func (c *cluster) rivals(n *node) []*node { return without(c.nodes, n) }
 
 func (c *cluster) pick(nodes []*node) *node { return nodes[c.random.IntN(len(nodes))] }
 
@@ -115,22 +125,25 @@ func (c *cluster) initialize(n *node, membership string, isSeed bool) {
 	if c.tls {
 		membership += tlsSettings
 	}
-	c.check(n.initialize(membership, isSeed))
+	if n.isWitness {
+		membership += "paxoskv.witness = on\n"
+	}
+	c.check(n.initialize(membership, isSeed || n.isWitness))
 	c.check(n.leaveForeignFiles())
 }
 
 func (c *cluster) form() {
 	var peers []string
-	for _, n := range c.members() {
+	for _, n := range c.machines() {
 		peers = append(peers, fmt.Sprintf("%d=%s", n.id, n.peerAddress()))
 	}
 	seed := c.pick(c.nodes)
 	c.check(seed.createArchive())
-	for _, n := range c.members() {
+	for _, n := range c.machines() {
 		c.check(n.plugIn())
 		c.initialize(n, fmt.Sprintf("paxoskv.peers = '%s'\n", strings.Join(peers, ",")), n == seed)
 	}
-	c.start(c.members()...)
+	c.start(c.machines()...)
 	c.await("the seed to accept writes", recoveryPatience, func() error {
 		return seed.administer(c.ctx, "postgres", "CREATE EXTENSION IF NOT EXISTS paxoskv")
 	})
@@ -199,9 +212,26 @@ func (c *cluster) checkStreaming(goal *nodeState) error {
 			return fmt.Errorf("%v has %+v, and the primary %v had %+v", n, s, primary, *goal)
 		}
 	}
+	if err := c.checkStoring(primary, goal.position); err != nil {
+		return err
+	}
 	c.primary, c.term = primary, goal.term
 	c.knownPrimary.Store(primary)
 	return nil
+}
+
+// checkStoring succeeds if there is no witness, or if it votes and has acknowledged that position.
+func (c *cluster) checkStoring(primary *node, position int64) error {
+	if c.witness == nil {
+		return nil
+	}
+	var stores bool
+	err := primary.ask(c.ctx, fmt.Sprintf(`SELECT count(*) > 0 FROM pg_stat_replication
+		WHERE application_name = 'paxoskv node %d' AND sync_state = 'quorum' AND flush_lsn - '0/0' >= %d`, c.witness.id, position), &stores)
+	if err == nil && !stores {
+		err = fmt.Errorf("the witness %v has not stored the WAL up to %v", c.witness, lsn(position))
+	}
+	return err
 }
 
 func (c *cluster) awaitStreaming() {

@@ -116,7 +116,7 @@ func (c *cluster) visit(ctx context.Context, route string, m moment) (*visitor, 
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	n := c.knownPrimary.Load()
-	if others := c.others(n); route == viaRelay {
+	if others := c.rivals(n); route == viaRelay {
 		n = others[rand.IntN(len(others))]
 	}
 	network, address, mode, loginWrites := "tcp", fmt.Sprintf("%s:%d", n.address(), sqlPort), "disable", 1
@@ -242,7 +242,9 @@ func abandonCommits(c *cluster, primary *node) {
 	receivers := map[*node]string{}
 	for _, n := range c.others(primary) {
 		var pid string
-		c.await("a WAL receiver", failoverPatience, func() error { return n.ask(c.ctx, "SELECT pid::text FROM pg_stat_wal_receiver", &pid) })
+		c.await("a WAL receiver", failoverPatience, func() error {
+			return n.ask(c.ctx, "SELECT pid::text FROM pg_stat_activity WHERE backend_type = 'walreceiver'", &pid)
+		})
 		receivers[n] = pid
 	}
 	for n, pid := range receivers {

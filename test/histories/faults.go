@@ -28,15 +28,15 @@ var (
 
 var faults = []fault{
 	{name: "kill-primary", strike: kill, victim: thePrimary, needsHealthy: true},
-	{name: "kill-standby", strike: kill, victim: aStandby},
+	{name: "kill-standby", strike: kill, victim: aFollower},
 	{name: "freeze-primary", strike: freeze, victim: thePrimary, needsHealthy: true},
-	{name: "freeze-standby", strike: freeze, victim: aStandby},
+	{name: "freeze-standby", strike: freeze, victim: aFollower},
 	{name: "kill-backend", strike: killBackend, victim: anyNode, explains: killedProcess},
 	{name: "stop-primary", strike: shutDown, victim: thePrimary},
-	{name: "stop-standby", strike: shutDown, victim: aStandby},
+	{name: "stop-standby", strike: shutDown, victim: aFollower},
 	{name: "switchover", strike: switchOver, victim: aStandby, isClean: true},
 	{name: "isolate-primary", strike: isolate(0), victim: thePrimary},
-	{name: "isolate-standby", strike: isolate(0), victim: aStandby},
+	{name: "isolate-standby", strike: isolate(0), victim: aFollower},
 	{name: "cut-sql-port", strike: isolate(sqlPort), victim: anyNode},
 	{name: "cut-peer-port", strike: isolate(peerPort), victim: anyNode},
 	{name: "cut-some-links", strike: cutSomeLinks, victim: anyNode},
@@ -49,29 +49,42 @@ var faults = []fault{
 	{name: "kill-winner", strike: killWinner, victim: thePrimary, needsHealthy: true, mayClone: true},
 	{name: "kill-in-election", strike: killInElection, victim: thePrimary, needsHealthy: true, mayClone: true},
 	{name: "interrupt-rejoin", strike: interruptRejoin, victim: thePrimary, mayClone: true},
-	{name: "interrupt-clone", strike: interruptClone, victim: nextToReplace, mayClone: true},
+	{name: "interrupt-clone", strike: interruptClone, victim: nextToClone, mayClone: true},
+	{name: "depend-on-clone", strike: dependOnClone, victim: aStandby, mayClone: true},
+	{name: "depend-on-one", strike: dependOnOne, victim: aStandby, mayClone: true},
 	{name: "replace", strike: replace, victim: nextToReplace, mayClone: true},
 	{name: "misconfigure", strike: misconfigure, victim: anyNode, mayClone: true},
 	{name: "reset-settings", strike: resetSettings, victim: anyNode, mayClone: true},
 	{name: "remove-signal", strike: removeStandbySignal, victim: thePrimary, mayClone: true},
-	{name: "reset-wal", strike: resetWAL, victim: anyNode, mayClone: true},
-	{name: "promote-standby", strike: promoteStandby, victim: aStandby},
+	{name: "reset-wal", strike: resetWAL, victim: anyWithData, mayClone: true},
+	{name: "promote-standby", strike: promoteStandby, victim: aFollower},
 	{name: "long-outage", strike: outlastWAL, victim: aStandby, mayClone: true},
 	{name: "failing-archive", strike: breakArchive, victim: thePrimary},
-	{name: "login-rules", strike: lockOutRelay, victim: anyNode},
+	{name: "login-rules", strike: lockOutRelay, victim: anyWithData},
 	{name: "clone-without-room", strike: cloneWithoutRoom, victim: aStandby, mayClone: true},
 }
 
 func thePrimary(c *cluster) *node { return c.primary }
-func aStandby(c *cluster) *node   { return c.pick(c.others(c.primary)) }
+func aStandby(c *cluster) *node   { return c.pick(c.rivals(c.primary)) }
 
-// anyNode is the primary two times in three.
-func anyNode(c *cluster) *node { return c.pick([]*node{c.primary, c.primary, aStandby(c)}) }
+// aFollower can also be the witness.
+func aFollower(c *cluster) *node { return c.pick(c.others(c.primary)) }
+
+// Each of these is the primary two times in three.
+func anyNode(c *cluster) *node     { return c.pick([]*node{c.primary, c.primary, aFollower(c)}) }
+func anyWithData(c *cluster) *node { return c.pick([]*node{c.primary, c.primary, aStandby(c)}) }
 
 // nextToReplace takes the nodes in turn, so that none of the original ones remains.
 func nextToReplace(c *cluster) *node {
 	c.replacements++
-	return c.nodes[c.replacements%len(c.nodes)]
+	return c.voters()[c.replacements%len(c.voters())]
+}
+
+func nextToClone(c *cluster) *node {
+	if n := nextToReplace(c); n != c.witness {
+		return n
+	}
+	return nextToReplace(c)
 }
 
 // ---------------------------------------------------------------- steps
@@ -280,27 +293,68 @@ func jumpClock(c *cluster, victim *node) {
 
 // loseAllPower starts a random majority first, which must have every acknowledged commit without the others.
 func loseAllPower(c *cluster, _ *node) {
-	for _, n := range c.nodes {
-		c.check(n.signal("STOP", allProcesses))
-	}
-	c.kill(c.nodes...)
-	for _, n := range c.nodes {
-		c.check(n.loseUnflushedWrites())
-	}
-	for _, i := range c.random.Perm(len(c.nodes))[:len(c.nodes)/2+1] {
-		c.start(c.nodes[i])
+	voters := c.voters()
+	c.cutPower(voters)
+	for _, i := range c.random.Perm(len(voters))[:len(voters)/2+1] {
+		c.start(voters[i])
 	}
 	c.hold()
-	c.start(c.nodes...)
+	c.start(voters...)
+}
+
+func (c *cluster) cutPower(nodes []*node) {
+	for _, n := range nodes {
+		c.check(n.signal("STOP", allProcesses))
+	}
+	c.kill(nodes...)
+	for _, n := range nodes {
+		c.check(n.loseUnflushedWrites())
+	}
+}
+
+// dependOnOne lets the others commit without a standby, and then cuts their power. The primary returns last, so with a witness, the
+// standby has to fetch those commits.
+func dependOnOne(c *cluster, standby *node) {
+	primary := c.primary
+	c.kill(standby)
+	c.writeSegments(c.random.IntN(4))
+	c.awaitWrite(c.history.now())
+	c.hurry.Store(true)
+	c.sleep(c.upTo(300 * time.Millisecond))
+	c.cutPower(c.others(standby))
+	c.start(c.others(primary)...)
+	c.awaitWrite(c.history.now())
+	c.start(primary)
+}
+
+// dependOnClone leaves no majority without a node that is being cloned, and then crashes that node or the primary, at about the time
+// at which it becomes a standby.
+func dependOnClone(c *cluster, victim *node) {
+	primary := c.primary
+	absent := without(c.others(primary), victim)[:len(c.voters())/2]
+	c.kill(absent...)
+	c.onEach([]*node{victim}, "ALTER SYSTEM SET paxoskv.suspend_at = 'clone_staged'", "SELECT pg_reload_conf()")
+	c.orderClone(victim)
+	if !c.watch(recoveryPatience, func() bool { return victim.log.has(cloningMessage) }) {
+		c.fail(fmt.Errorf("%v has not begun to clone", victim))
+	}
+	c.awaitWrite(c.history.now())
+	c.hurry.Store(true)
+	c.sleep(c.upTo(2 * time.Second))
+	c.onEach([]*node{victim}, "ALTER SYSTEM RESET paxoskv.suspend_at", "SELECT pg_reload_conf()")
+	c.sleep(c.upTo(700 * time.Millisecond))
+	c.crash(c.pick([]*node{victim, primary}))
+	c.sleep(c.upTo(time.Second))
+	c.start(absent...)
 }
 
 // killTwo brings the standby back first if the others are no majority.
 func killTwo(c *cluster, primary *node) {
-	standby := aStandby(c)
+	standby := aFollower(c)
 	c.kill(standby)
 	c.sleep(c.upTo(300 * time.Millisecond))
 	c.kill(primary)
-	if len(c.nodes) == 3 {
+	if len(c.voters()) == 3 {
 		c.sleep(c.upTo(time.Second))
 		c.start(standby)
 	}
@@ -349,7 +403,7 @@ func killInElection(c *cluster, primary *node) {
 	var second *node
 	c.kill(primary)
 	if c.random.IntN(3) == 0 {
-		second = c.mostAdvanced(c.others(primary))
+		second = c.mostAdvanced(c.rivals(primary))
 		c.watch(c.upTo(3*time.Second), func() bool { return second.log.has(promoting) })
 		c.kill(second)
 	} else {
@@ -361,7 +415,12 @@ func killInElection(c *cluster, primary *node) {
 		c.heal()
 	}
 	c.start(primary)
-	c.hold()
+	// A witness that has some of the second one's timeline cannot elect a node that has diverged from it.
+	if len(c.nodes) > 2 {
+		c.hold()
+	} else {
+		c.sleep(c.upTo(5 * time.Second))
+	}
 	c.start(second)
 }
 
@@ -394,7 +453,7 @@ func interruptRejoin(c *cluster, primary *node) {
 	c.cut(primary, c.others(primary), 0)
 	c.sleep(100 * time.Millisecond)
 	c.hurry.Store(false)
-	successor := c.awaitPrimary(c.others(primary))
+	successor := c.awaitPrimary(c.rivals(primary))
 	c.heal()
 	c.interruptCopy(primary, successor)
 }
@@ -405,7 +464,7 @@ func interruptRejoin(c *cluster, primary *node) {
 func (c *cluster) wipe(victim *node) (call string) {
 	oldID := victim.id
 	if c.random.IntN(2) == 0 {
-		victim.id = len(c.members()) + c.replacements
+		victim.id = len(c.machines()) + c.replacements
 	}
 	c.kill(victim)
 	c.note("replacing node %d with node %d on %v", oldID, victim.id, victim)
@@ -436,7 +495,7 @@ func replace(c *cluster, victim *node) { c.onPrimary(c.wipe(victim)) }
 
 func interruptClone(c *cluster, victim *node) {
 	call := c.wipe(victim)
-	source := c.awaitPrimary(c.others(victim))
+	source := c.awaitPrimary(c.rivals(victim))
 	admitted := make(chan struct{})
 	go func() {
 		defer close(admitted)

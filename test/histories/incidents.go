@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"time"
 )
 
@@ -18,16 +17,23 @@ func (c *cluster) onEach(nodes []*node, statements ...string) {
 	}
 }
 
+func (c *cluster) orderClone(n *node) {
+	c.check(shell(`cd "$1"; touch paxoskv_replace.signal; chown --reference=. paxoskv_replace.signal; sync -f .`, n.outside(dataPath)))
+}
+
 func (c *cluster) awaitClone(n *node) {
 	if !c.watch(recoveryPatience, func() bool { return n.log.has(clonedMessage) }) {
 		c.fail(fmt.Errorf("%v has not cloned the primary, after %+v", n, n.attempts()))
 	}
 }
 
-// outlastWAL keeps a standby down until the primary has changed, and the others have given up the WAL that it needs.
+// outlastWAL keeps a standby down until the primary has changed if it can, and the others have given up the WAL that it needs.
 func outlastWAL(c *cluster, victim *node) {
-	others := c.others(victim)
-	successor := c.pick(slices.DeleteFunc(c.others(victim), func(n *node) bool { return n == c.primary }))
+	others := c.rivals(victim)
+	successor := c.primary
+	if len(others) > 1 {
+		successor = c.pick(without(others, c.primary))
+	}
 	c.stopOrKill(victim)
 	c.onEach(others, "ALTER SYSTEM SET max_slot_wal_keep_size = '32MB'", "SELECT pg_reload_conf()")
 	c.writeSegments(c.random.IntN(3))
@@ -89,7 +95,7 @@ func cloneWithoutRoom(c *cluster, victim *node) {
 	c.onEach([]*node{victim}, "CHECKPOINT")
 	c.check(victim.fillDiskBut(80 << 20))
 	c.boundAttempts(func() {
-		c.check(shell(`cd "$1"; touch paxoskv_replace.signal; chown --reference=. paxoskv_replace.signal`, victim.outside(dataPath)))
+		c.orderClone(victim)
 		c.awaitClone(victim)
 		c.awaitStreaming()
 	})

@@ -38,11 +38,11 @@ func (n *node) explainedClones(mayDiverge bool) int {
 // boundAttempts runs the steps of a recovery, and notes each node that exceeds a limit meanwhile.
 func (c *cluster) boundAttempts(recovery func()) {
 	before := map[*node]attempts{}
-	for _, n := range c.members() {
+	for _, n := range c.machines() {
 		before[n] = n.attempts()
 	}
 	recovery()
-	for _, n := range c.members() {
+	for _, n := range c.machines() {
 		now := n.attempts()
 		made := attempts{now.restarts - before[n].restarts, now.copies - before[n].copies}
 		c.mostAttempts = attempts{max(c.mostAttempts.restarts, made.restarts), max(c.mostAttempts.copies, made.copies)}

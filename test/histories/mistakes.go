@@ -85,7 +85,7 @@ func resetWAL(c *cluster, victim *node) {
 	c.check(execute(victim.command("pg_resetwal", "--force", dataPath)))
 	c.startInVain(victim, changedMessage)
 	c.hold()
-	c.check(shell(`cd "$1"; touch paxoskv_replace.signal; chown --reference=. paxoskv_replace.signal`, victim.outside(dataPath)))
+	c.orderClone(victim)
 	c.start(victim)
 	if !c.watch(recoveryPatience, func() bool { return victim.log.has(clonedMessage) }) {
 		c.fail(fmt.Errorf("%v has not cloned the primary after pg_resetwal", victim))

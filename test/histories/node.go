@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -92,6 +93,7 @@ type life struct {
 type node struct {
 	machine
 	id        int // paxoskv.node_id, which a replacement can change
+	isWitness bool
 	log       *serverLog
 	life      *life
 	initPID   atomic.Int64 // of the latest life, for the clients
@@ -102,8 +104,13 @@ type node struct {
 func (n *node) String() string      { return fmt.Sprintf("n%d", n.number) }
 func (n *node) peerAddress() string { return fmt.Sprintf("%s:%d", n.address(), peerPort) }
 
+// A witness admits only local connections.
 func (n *node) conninfo(user, database string) string {
-	return fmt.Sprintf("host=%s port=%d user=%s dbname=%s sslmode=prefer", n.address(), sqlPort, user, database)
+	host := n.address()
+	if n.isWitness {
+		host = filepath.Dir(n.socketPath())
+	}
+	return fmt.Sprintf("host=%s port=%d user=%s dbname=%s sslmode=prefer", host, sqlPort, user, database)
 }
 
 // localConninfo is for a session that stays on the node.
@@ -119,7 +126,7 @@ func (n *node) socketPath() string {
 func (n *node) hasWALVolume() bool { return n.number%2 == 0 }
 
 // initialize creates an empty server on a new disk.
-func (n *node) initialize(settings string, isSeed bool) error {
+func (n *node) initialize(settings string, keepsData bool) error {
 	if err := n.newDisk(); err != nil {
 		return err
 	}
@@ -136,7 +143,7 @@ func (n *node) initialize(settings string, isSeed bool) error {
 		if [ "$(cat PG_VERSION)" -ge 17 ]; then echo 'summarize_wal = on' >>postgresql.conf; fi
 		printf %s "$3" >pg_hba.conf
 		if [ "$4" = false ]; then touch paxoskv_replace.signal; chown --reference=. paxoskv_replace.signal; fi
-		sync -f .`, n.outside(dataPath), settings, hostRules, strconv.FormatBool(isSeed))
+		sync -f .`, n.outside(dataPath), settings, hostRules, strconv.FormatBool(keepsData))
 }
 
 // start calls onExit if the server exits although the harness has not stopped it.

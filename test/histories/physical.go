@@ -41,7 +41,7 @@ type physicalRun struct {
 // examineLogs counts the clones since the last call, and collects the alarms that the fault does not explain.
 func (r *physicalRun) examineLogs(occasion string, explains *regexp.Regexp) (clones int) {
 	var unexplained strings.Builder
-	for _, n := range r.members() {
+	for _, n := range r.machines() {
 		text := n.log.takeLines()
 		clones += strings.Count(text, clonedMessage)
 		for line := range strings.Lines(text) {
@@ -82,7 +82,7 @@ func (r *physicalRun) strike(number int, f fault) effect {
 	e := effect{Fault: f.name, Pause: r.history.longestPause(since), Duration: time.Duration(r.history.now() - since)}
 	// Only a new timeline can leave a node with WAL that the primary lacks.
 	mayDiverge := r.term != term && !f.isClean
-	for _, n := range r.members() {
+	for _, n := range r.machines() {
 		if !f.mayClone && n.log.count(clonedMessage) > n.explainedClones(mayDiverge && n != r.replica) {
 			r.needlessClones = append(r.needlessClones, fmt.Errorf("%v was cloned after %s", n, occasion))
 		}
@@ -202,7 +202,7 @@ func (r *physicalRun) judgeAll() {
 	r.report("the cluster recovers from every fault by itself", fmt.Sprintf("%d faults", len(r.effects)), context.Cause(r.ctx))
 	r.report("each node serves again after few restarts and copies",
 		fmt.Sprintf("at most %d and %d", r.mostAttempts.restarts, r.mostAttempts.copies), errors.Join(r.excesses...))
-	r.kill(r.members()...)
+	r.kill(r.machines()...)
 	r.examineLogs("the final checks", nil)
 	r.report("after an ordinary fault, only a node that has diverged clones", "", errors.Join(r.needlessClones...))
 	r.report("the logs have no unexplained alarm", "", errors.Join(r.alarms...))
@@ -267,6 +267,7 @@ func runPhysical(arguments []string) error {
 	flags.BoolVar(&r.tls, "tls", false, "encrypt all connections")
 	nodes, count := flags.Int("nodes", 3, "the number of voters"), flags.Int("faults", 0, "the number of faults")
 	seed, only := flags.Uint64("seed", 0, "selects the faults"), flags.String("only", "", "the kinds of faults")
+	hasWitness := flags.Bool("witness", false, "make the last voter a witness")
 	_ = flags.Parse(arguments)
 	if os.Getpid() != 1 {
 		return errors.New("this changes routes and mounts, so it runs only in the namespaces that test/histories/physical creates")
@@ -288,6 +289,10 @@ func runPhysical(arguments []string) error {
 		r.nodes = append(r.nodes, n)
 	}
 	r.nodes, r.replica = r.nodes[:*nodes], r.nodes[*nodes]
+	if *hasWitness {
+		r.nodes, r.witness = r.nodes[:*nodes-1], r.nodes[*nodes-1]
+		r.witness.isWitness = true
+	}
 	if r.run(kinds, *count); r.failed > 0 {
 		os.Exit(1)
 	}
