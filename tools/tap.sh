@@ -93,13 +93,13 @@ select_tap_tests()
 	printf '%s\n' "$slow" "$selected" | awk 'NF && !seen[$0]++'
 }
 
-# Small filesystems in DIRECTORY/1 to /8 for tests that fill a disk, if we are root and may mount.  The last three can hold a node
+# Small filesystems in DIRECTORY/1 to /9 for tests that fill a disk, if we are root and may mount.  The last four can hold a node
 # in physical mode.  Without the others, tests inject ENOSPC with test/faults.
 make_small_disks()
 {
 	local number image
 	[ "$(id -u)" -eq 0 ] && [ -z "${NO_DISKS:-}" ] && command -v mkfs.ext4 >/dev/null || return 0
-	for number in 1 2 3 4 5 6 7 8; do
+	for number in 1 2 3 4 5 6 7 8 9; do
 		image=$1/$number.image
 		mkdir -p "$1/$number" && truncate -s "$((number <= 5 ? 64 : 384))M" "$image" && mkfs.ext4 -q -F -m 0 "$image" &&
 			mount -o loop "$image" "$1/$number" && small_disks+=("$1/$number") &&

@@ -38,6 +38,7 @@
  *	 local_wal.c		finds the end of the WAL in a directory, and a former primary's recovery point
  *	 node_file.c		what a node remembers about its own data
  *	 rejoin.c			replaces the data directory with a clone
+ *	 old_files.c		keeps the files of discarded data for a delta restore
  *	 copy_checker.c		compares this node's data with that of the others
  *	 copy_verdict.c		what it has found
  *	 comparison.c		finds the files, pages and prepared transactions that this node lacks
@@ -74,6 +75,8 @@ typedef struct Permit
 	enum steward_action action; /* ACTION_FOLLOW, ACTION_STORE or ACTION_FETCH */
 	struct wal_position reach;  /* of the data */
 	uint32 donor_id;
+	struct wal_position offered; /* the end of the donor's WAL */
+	bool is_offer_stored;
 	bool has_lost_wal;
 } Permit;
 

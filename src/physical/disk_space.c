@@ -284,13 +284,15 @@ bool disk_is_low_for_storing(void)
 	return disk_room(XLOGDIR) < 2 * primary_reserve();
 }
 
-/* The node stops well after the primary has, and still leaves room for its log. */
+/* A witness stops well after the primary has, and still leaves room for its log.  Any other node needs the space for its clone. */
 bool disk_watch_storing(XLogRecPtr start, XLogRecPtr end)
 {
 	uint64 reserve = primary_reserve();
 	uint64 room = disk_room(XLOGDIR);
 	uint64 left_s = estimate_time_left(start, end, room - Min(room, reserve));
 
+	if (!paxoskv_witness)
+		return !disk_is_low_for_storing();
 	pg_atomic_write_u64(&paxos_shared->state.vitals.archive_left_s, left_s);
 	pg_atomic_write_u32(&physical_board->is_out_of_room, room < reserve);
 	return room >= reserve / 3;

@@ -73,16 +73,12 @@ static void download(Fetch *fetch, const char *name, uint32 offset, uint32 lengt
 void fetch_wal(Permit permit)
 {
 	static Fetch fetch = {.writer.file = -1};
-	const struct control *control = physical_read_control();
-	int place = control_place(control, permit.donor_id);
 	WalWriter *writer = &fetch.writer;
-	struct wal_position end;
+	struct wal_position end = permit.offered;
 	char name[MAXFNAMELEN];
 
-	if (place < 0 || !position_is_before(permit.reach, end = control->nodes[place].report.position))
-		proc_exit(0);
 	fetch.donor_id = permit.donor_id;
-	fetch.is_stored = (control->nodes[place].report.flags & REPORT_STORES_WAL) != 0;
+	fetch.is_stored = permit.is_offer_stored;
 	initStringInfo(&fetch.history);
 	before_shmem_exit(finish, PointerGetDatum(&fetch));
 	TLHistoryFileName(name, end.timeline);

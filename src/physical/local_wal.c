@@ -18,6 +18,7 @@
 #include "physical/archiving.h"
 #include "physical/data_files.h"
 #include "physical/local_wal.h"
+#include "store/shared/injection.h"
 
 typedef struct WalFiles
 {
@@ -118,6 +119,7 @@ ControlFileData *local_wal_control_file(void)
 
 static void check_no_crash_recovery(void)
 {
+	injection_point("replay_start");
 	if (!InArchiveRecovery)
 		ereport(FATAL,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -533,12 +533,25 @@ static void linger_after_crash(int code, Datum unused)
 			pg_usleep((long) POLL_MS * 1000);
 }
 
+/*
+ * U51: after a crash, the postmaster would start no worker until the data is consistent, long after the others have elected a successor.  So
+ * it is told now what the startup process will tell it after flushing the data directory.  Only its children are meant to send these signals.
+ */
+static void start_workers_after_crash(void)
+{
+	IsUnderPostmaster = true;
+	SendPostmasterSignal(PMSIGNAL_RECOVERY_STARTED);
+	SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
+	IsUnderPostmaster = false;
+}
+
 void postmaster_start_as_standby(void)
 {
 	on_shmem_exit(linger_after_crash, (Datum) 0);
 	local_wal_set_recovery_point();
 	member_guard_create_signal();
-	n_lives++;
+	if (n_lives++ > 0)
+		start_workers_after_crash();
 	timelines_block_promotion();
 	timelines_drop_last_fillers();
 }

@@ -71,6 +71,7 @@ typedef struct StewardWorker
 	char explained[256]; /* the last obstacle that was logged */
 
 	bool has_parked;
+	bool has_cloned; /* or has tried to */
 	pid_t clone_job; /* positive while one is running */
 	enum job_state clone;
 
@@ -247,7 +248,7 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 		.is_in_recovery = RecoveryInProgress(),
 		.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
 	facts->is_unfit |= facts->is_incomplete;
-	if (pg_atomic_read_u32(&physical_board->is_out_of_room) != 0 && physical_stored_position().lsn != 0)
+	if (pg_atomic_read_u32(&physical_board->is_out_of_room) != 0)
 		facts->flags |= REPORT_IS_OUT_OF_ROOM;
 	facts->inaccessible = access_inaccessible_places(control, facts->live);
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
@@ -318,7 +319,9 @@ static void start_clone(StewardWorker *worker)
 	if (pg_atomic_exchange_u64(&physical_board->clone_lacks_bytes, 0) == 0)
 		primary_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
 	pg_atomic_write_u32(&physical_board->clone_needs_room, 0);
-	worker->clone_job = tunnel_start_job(rejoin_stage_clone, control);
+	worker->clone_job =
+		tunnel_start_job(worker->has_cloned ? rejoin_stage_clone : rejoin_stage_first_clone, control);
+	worker->has_cloned = true;
 	worker->clone = worker->clone_job > 0 ? JOB_PENDING : JOB_FAILED;
 }
 
@@ -460,6 +463,8 @@ static void release_receiver(StewardWorker *worker, enum steward_action action)
 							 .action = action,
 							 .reach = steward->stock.needed,
 							 .donor_id = steward->donor_id,
+							 .offered = steward->offered,
+							 .is_offer_stored = steward->is_offer_stored,
 							 .has_lost_wal = steward_has_lost_wal(steward, &worker->facts)});
 }
 

@@ -168,9 +168,10 @@ static void send_status(Stream *stream)
 
 	initStringInfo(&message);
 	pq_sendbyte(&message, STATUS_UPDATE);
-	/* As written, flushed and applied, or else "remote_apply" could not commit with this node. */
-	for (int i = 0; i < 3; i++)
-		pq_sendint64(&message, stream->flushed);
+	/* Written, flushed and applied */
+	pq_sendint64(&message, stream->flushed);
+	pq_sendint64(&message, stream->flushed);
+	pq_sendint64(&message, InvalidXLogRecPtr);
 	pq_sendint64(&message, GetCurrentTimestamp());
 	pq_sendbyte(&message, clock_ms() > stream->heard_ms + (uint64) paxoskv_primary_timeout / 4);
 	if (!link_send(stream->link, 'd', message.data, message.len))

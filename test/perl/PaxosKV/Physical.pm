@@ -102,7 +102,7 @@ sub primary
 sub data_ids { my ($self) = @_; return grep { $_ != ($self->{witness} // 0) } $self->up_ids; }
 sub standbys { my ($self) = @_; my $primary = $self->primary; return grep { $_ != $primary } $self->data_ids; }
 
-# Waits until all running nodes have replayed what the primary has now, and returns the primary.
+# Waits until all running nodes have replayed what the primary has now, or stored it as a witness, and returns the primary.
 sub settle
 {
 	my ($self) = @_;
@@ -111,7 +111,8 @@ sub settle
 		sub {
 			my $primary = $self->primary;
 			my $lsn = $self->try($primary, 'SELECT pg_current_wal_flush_lsn()')->{out} or return 0;
-			my $count = "SELECT count(*) FROM pg_stat_replication WHERE application_name LIKE 'paxoskv node _' AND replay_lsn >= '$lsn'";
+			my $reached = "CASE application_name WHEN 'paxoskv node ${\($self->{witness} // 0)}' THEN flush_lsn ELSE replay_lsn END";
+			my $count = "SELECT count(*) FROM pg_stat_replication WHERE application_name LIKE 'paxoskv node _' AND $reached >= '$lsn'";
 			for (1 .. 10)
 			{
 				return $primary if $self->try($primary, $count)->{out} eq $self->up_ids - 1;
