@@ -146,7 +146,7 @@ static bool has_sound_data(const struct node *node)
 	const struct data *data = &node->data;
 
 	return has_cluster_data(node) && !data->is_incomplete && !node->has_stored &&
-		   lsn_of(data->needed) <= lsn_of(data->flushed) &&
+		   !is_storing(&node->server) && lsn_of(data->needed) <= lsn_of(data->flushed) &&
 		   !position_is_before(data->flushed->position, node->lost);
 }
 
@@ -160,7 +160,7 @@ static bool is_intact(const struct node *node)
 static bool could_catch_up(const struct node *heir)
 {
 	Wal end = heir->data.written;
-	bool may_grow = heir->server.is_primary || heir->server.receiver > RECEIVER_PARKED;
+	bool may_grow = heir->server.term != 0 || heir->server.receiver > RECEIVER_PARKED;
 
 	EACH_NODE (node)
 	{
@@ -191,6 +191,13 @@ static bool is_enough(struct voter_set set, uint32_t intact, bool needs_majority
 	return 2 * (uint32_t) __builtin_popcount(set.places & intact) >= set.size + needs_majority;
 }
 
+/* Like a node that has yet to clone, a witness that has yet to store WAL cannot make up for another voter. */
+static bool can_stand_in(const struct node *node, bool for_lost_disk)
+{
+	return is_intact(node) &&
+		   (!node->is_witness || (node->notes.stored.last != NULL && !(for_lost_disk && is_stranded(node))));
+}
+
 /* Of every set of voters, present or planned, half must stay intact.  The log itself needs a majority of disks. */
 static bool may_damage(const struct node *victim, bool loses_log)
 {
@@ -203,8 +210,7 @@ static bool may_damage(const struct node *victim, bool loses_log)
 	if (world.is_ruinous)
 		return true;
 	EACH_NODE (node)
-		if (node != victim && node != world.cramped && node->store != 0 && is_intact(node) &&
-			!(node->is_witness && needs_majority && (node->notes.stored.last == NULL || is_stranded(node))))
+		if (node != victim && node != world.cramped && node->store != 0 && can_stand_in(node, needs_majority))
 		{
 			intact |= 1u << control_place(control, node->id);
 			intact_ids |= 1u << node->id;

@@ -183,7 +183,8 @@ static bool has_recovered(void)
 
 		if ((world.declared >> node->id & 1) == 0)
 			continue;
-		if (store_of(&control->config, node->id) != node->store || server->stop_ms != 0)
+		if (store_of(&control->config, node->id) != node->store || server->stop_ms != 0 ||
+			node->data.is_incomplete)
 			return false;
 		if (node->id == control->primary_id
 				? !term_lease_is_valid(&server->lease, clock_of(node))
