@@ -102,21 +102,9 @@ static void reset_connection(struct node *node)
 		node->stalled_ms[STALL_RECEIVE] = world.now_ms + duration_ms();
 }
 
-/* U48: whether a node that could be the primary has WAL that no majority has had, and can no longer send all of it. */
-static bool is_stranded(const struct node *witness)
-{
-	EACH_NODE (node)
-		if (store_of(&world.control.config, node->id) == node->store && has_cluster_data(node) &&
-			find_start(witness, &world.control, &node->data) == 0)
-			return true;
-	return false;
-}
-
-/* A stranded witness has to wait for another node with data, and a lost disk cannot be replaced without a majority. */
 static void overflow_slot(struct node *node)
 {
-	if (!world.has_witnesses || !has_lost_disk())
-		node->data.oldest_lsn = lsn_of(node->data.checkpoint);
+	node->data.oldest_lsn = lsn_of(node->data.checkpoint);
 }
 
 /* ---------------------------------------------------------------- damage */
@@ -192,10 +180,9 @@ static bool is_enough(struct voter_set set, uint32_t intact, bool needs_majority
 }
 
 /* Like a node that has yet to clone, a witness that has yet to store WAL cannot make up for another voter. */
-static bool can_stand_in(const struct node *node, bool for_lost_disk)
+static bool can_stand_in(const struct node *node)
 {
-	return is_intact(node) &&
-		   (!node->is_witness || (node->notes.stored.last != NULL && !(for_lost_disk && is_stranded(node))));
+	return is_intact(node) && (!node->is_witness || node->notes.stored.last != NULL);
 }
 
 /* Of every set of voters, present or planned, half must stay intact.  The log itself needs a majority of disks. */
@@ -210,7 +197,7 @@ static bool may_damage(const struct node *victim, bool loses_log)
 	if (world.is_ruinous)
 		return true;
 	EACH_NODE (node)
-		if (node != victim && node != world.cramped && node->store != 0 && can_stand_in(node, needs_majority))
+		if (node != victim && node != world.cramped && node->store != 0 && can_stand_in(node))
 		{
 			intact |= 1u << control_place(control, node->id);
 			intact_ids |= 1u << node->id;

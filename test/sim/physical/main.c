@@ -222,15 +222,21 @@ static void accept_loss_if_needed(void)
 			primary->data.is_incomplete = false;
 }
 
-/* U40: a node without room for its clone waits for the witness, which may be waiting for that clone. */
-static void add_room_if_needed(void)
+/* U48: a witness cannot skip WAL that no majority has had.  If the others are no majority either, only an operator can help. */
+static void help_stranded_witnesses(void)
 {
 	const struct control *control = &world.control;
+	struct data *source = control->primary_id != 0 ? &node_of(control->primary_id)->data : NULL;
 
 	EACH_NODE (node)
-		if (node->is_witness && control_place(control, node->id) >= 0 && control->primary_id != 0 &&
-			find_start(node, control, &node_of(control->primary_id)->data) == 0)
-			world.cramped = NULL;
+	{
+		if (source == NULL || !node->is_witness || control_place(control, node->id) < 0 ||
+			find_start(node, control, source) >= source->oldest_lsn)
+			continue;
+		world.cramped = NULL;
+		if (!control->is_established || control_voters_are_changing(control))
+			source->oldest_lsn = 1;
+	}
 }
 
 static void await_recovery(void)
@@ -245,7 +251,7 @@ static void await_recovery(void)
 		if (world.now_ms > deadline_ms - RECOVERY_MAX_MS / 2)
 		{
 			accept_loss_if_needed();
-			add_room_if_needed();
+			help_stranded_witnesses();
 		}
 		tick();
 	}

@@ -18,16 +18,14 @@ void remove_replayable_wal(struct node *node)
 	node->server.stored = position_of(node->notes.stored.last);
 }
 
-/* Returns where a stream from that data has to begin, or 0 if there can be none. */
+/* Returns where a stream from that data has to begin, or 0 if no majority is known to have had any WAL. */
 uint64_t find_start(const struct node *node, const struct control *control, const struct data *source)
 {
 	Wal last = node->notes.stored.last;
 	uint64_t common_lsn = lsn_of(wal_common(last, source->flushed));
 	uint64_t lsn = control_majority_lsn(control, last != NULL);
 
-	if (lsn < common_lsn)
-		lsn = common_lsn;
-	return lsn >= source->oldest_lsn ? lsn : 0;
+	return lsn > common_lsn ? lsn : common_lsn;
 }
 
 /* The primary does not judge the node's position, and the receiver tries until it is admitted or fenced. */
@@ -49,7 +47,7 @@ void connect_to_store(struct node *node)
 	}
 	first_lsn = find_start(node, &server->control, source);
 	server->receiver = RECEIVER_ABSENT;
-	if (first_lsn == 0 || first_lsn > lsn_of(source->flushed))
+	if (first_lsn == 0 || first_lsn < source->oldest_lsn || first_lsn > lsn_of(source->flushed))
 		return;
 	server->receiver = RECEIVER_STREAMING;
 	server->incoming = (struct run){first_lsn, wal_at(source->flushed, first_lsn)};
