@@ -102,11 +102,23 @@ func (c *cluster) startBulk(until context.Context, all *sync.WaitGroup) {
 	all.Go(func() { c.keepRunning(until, time.Second, anyMember, c.compareScans) })
 }
 
-// compareAllScans covers the nodes that the load's client has missed. A superuser's session stays on its node.
-func (c *cluster) compareAllScans() {
+// compareAllScans covers the nodes that the load's client has missed. A superuser's session stays on its node. While an old
+// transaction is prepared, a standby keeps the locks of those that a failover has ended (docs/known-issues.md), so its scans may have to wait
+// for a later call.
+func (c *cluster) compareAllScans(mayBeLocked bool) {
 	for _, n := range c.members() {
 		c.await("the scans of "+n.String(), failoverPatience, func() error {
-			return n.session(c.ctx, "postgres", "app", func(conn *pgx.Conn) error { return c.compareScans(c.ctx, conn) })
+			err := n.session(c.ctx, "postgres", "app", func(conn *pgx.Conn) error {
+				if _, err := conn.Exec(c.ctx, "SET lock_timeout = '3s'"); err != nil {
+					return err
+				}
+				return c.compareScans(c.ctx, conn)
+			})
+			if mayBeLocked && n != c.primary && sqlState(err) == "55P03" {
+				c.note("the scans of %v wait for a lock", n)
+				return nil
+			}
+			return err
 		})
 	}
 }

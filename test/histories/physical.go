@@ -104,7 +104,7 @@ func (r *physicalRun) strike(number int, f fault) effect {
 // compareCopies needs the clients to have stopped.
 func (r *physicalRun) compareCopies() {
 	round, err := r.compareFiles()
-	r.compareAllScans()
+	r.compareAllScans(true)
 	if err != nil {
 		err = fmt.Errorf("after fault %d: %w", len(r.effects), err)
 		r.note("%v", err)
@@ -185,6 +185,8 @@ func (r *physicalRun) judgeAll() {
 		r.await("the prepared transactions to be finished", failoverPatience, func() error {
 			return r.primary.session(r.ctx, "app", "app", r.finishAll)
 		})
+		r.onPrimary("CHECKPOINT")
+		r.compareAllScans(false)
 		r.report("all lists and keys can be read", "", r.readEverything())
 		r.check(r.primary.session(r.ctx, "app", "app", r.checkReplicaReads))
 		r.report("pg_amcheck finds nothing on any node", "", r.checkStructures())
