@@ -65,11 +65,12 @@ void database_copies_redo_checkpoint(XLogReaderState *record, RedoFunction next)
 
 /* ---------------------------------------------------------------- on the primary */
 
-/* Returns the ID of another member that answers, but is fenced or has no position yet; or 0. */
+/* Returns the ID of another member with data that answers, but is fenced or has no position yet; or 0. */
 static uint32 find_rejoining_member(void)
 {
 	const struct control *control = physical_read_control();
-	uint32 others = physical_live_places(control) & ~control_bit_of(control, control->primary_id);
+	uint32 others = physical_live_places(control) & ~control_bit_of(control, control->primary_id) &
+					~control_witnesses(control);
 
 	for (int i = 0; i < (int) control->config.n_members; i++)
 		if ((others >> i & 1) != 0 && (control_has_flag(control, i, REPORT_VOTES | REPORT_IS_DAMAGED) ||

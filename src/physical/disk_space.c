@@ -28,6 +28,7 @@
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/node_file.h"
+#include "physical/senders.h"
 #include "physical/tablespaces.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -255,7 +256,7 @@ static bool watch_archive(void)
 	uint64 available = wal_room();
 	bool is_out = archived != 0 && available < reserve && end > archived + standby_reserve() / 2;
 	const struct control *control = physical_read_control();
-	bool is_witness_full = control_lacks_room(control, physical_live_places(control));
+	bool is_witness_full = control_lacks_room(control, senders_places(control));
 	uint32 refuses = is_out || is_witness_full;
 
 	pg_atomic_write_u32(&paxos_shared->state.vitals.is_witness_full, is_witness_full);

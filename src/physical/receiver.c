@@ -30,6 +30,7 @@
 #include "physical/fetch.h"
 #include "physical/node_file.h"
 #include "physical/receiver.h"
+#include "physical/repository.h"
 #include "physical/senders.h"
 #include "physical/stored_wal.h"
 #include "physical/timelines.h"
@@ -507,6 +508,7 @@ static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 		{
 			node_file_note((struct wal_position){connection.start.timeline, flushed});
 			stored_wal_drop_behind((struct wal_position){connection.start.timeline, flushed});
+			repository_note_streaming();
 		}
 		add_ping(&message[HEADER_BYTES + length - 1]);
 	}

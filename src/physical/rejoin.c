@@ -405,7 +405,7 @@ bool rejoin_stage_clone(const struct control *control)
 bool rejoin_stage_first_clone(const struct control *control)
 {
 	if (paxoskv_clone_stanza[0] == '\0' || GetSystemIdentifier() != control->system_id ||
-		repository_find_objection() != NULL || !old_files_are_worth_keeping())
+		repository_find_objection() != NULL || !old_files_are_worth_keeping() || !repository_has_backup())
 		return rejoin_stage_clone(control);
 	ereport(LOG, (errmsg("paxoskv will restore a backup in place of this node's data, if the others can do "
 						 "without that")));
@@ -471,6 +471,8 @@ void rejoin_forget_cluster(void)
 		file_remove_tree(file_join(log_directory, lfirst(cell)));
 	if (file_exists(log_directory))
 		fsync_fname(log_directory, true);
+	remove_clone();
+	(void) old_files_stage();
 	file_remove_tree(NODE_DIRECTORY);
 	remove_stage();
 	file_remove_tree(UNARCHIVED_WAL);

@@ -30,23 +30,26 @@
 #include "physical/tunnel.h"
 #include "store/shared/settings.h"
 
-/* The target of this link is what the node had acknowledged when it last staged a backup. */
+/* These links exist if the last clone came from a backup, the second one only until the node streams.  Their targets mean nothing. */
 #define RESTORE_NOTE NODE_DIRECTORY "/restore"
+#define UNPROVEN_NOTE NODE_DIRECTORY "/unproven"
 /* The server goes on running meanwhile, and needs some space for its log. */
 #define SPARE_SEGMENTS 4
 /* U32: the node would take that for a change of its own data, and refuse to start. */
 #define RAN_OUTSIDE "The server has run outside physical mode since the backup began."
 
-static char *describe_acknowledged(void)
-{
-	return psprintf("%u " UINT64_FORMAT, node_file->acknowledged.timeline, node_file->acknowledged.lsn);
-}
-
 bool repository_is_unproven(void)
 {
-	const char *noted = file_link_target(RESTORE_NOTE);
+	return file_link_target(UNPROVEN_NOTE) != NULL;
+}
 
-	return noted != NULL && strcmp(noted, describe_acknowledged()) == 0;
+void repository_note_streaming(void)
+{
+	static bool is_noted = false;
+
+	if (!is_noted)
+		(void) unlink(UNPROVEN_NOTE);
+	is_noted = true;
 }
 
 /* PostgreSQL's functions for WAL and history files take pg_wal from the working directory. */
@@ -66,6 +69,14 @@ static bool run_pgbackrest(List *words)
 }
 
 /* ---------------------------------------------------------------- the backup */
+
+/* pgBackRest's exit status does not tell. */
+bool repository_has_backup(void)
+{
+	return tunnel_run_from_path(
+		list_make4("sh", "-c", "pgbackrest --stanza=\"$0\" --output=json info | grep -q '\"label\"'",
+				   paxoskv_clone_stanza));
+}
 
 /* Whatever pgBackRest's configuration says, it must omit no database, and write only to the stages.  So an unknown tablespace is an error. */
 static bool restore_backup(void)
@@ -268,8 +279,12 @@ bool repository_stage_clone(const struct control *control)
 	if (flaw == NULL)
 		flaw = stage_backup(control);
 	file_remove_tree(RESTORE_NOTE);
+	file_remove_tree(UNPROVEN_NOTE);
 	if (flaw == NULL)
-		file_make_link(describe_acknowledged(), RESTORE_NOTE);
+	{
+		file_make_link(paxoskv_clone_stanza, RESTORE_NOTE);
+		file_make_link(paxoskv_clone_stanza, UNPROVEN_NOTE);
+	}
 	else
 		ereport(LOG, (errmsg("paxoskv cannot use the latest backup, and is copying the primary instead"),
 					  errdetail_internal("%s", flaw)));

@@ -12,7 +12,11 @@
 extern bool repository_stage_clone(const struct control *control);
 /* Returns why that would not even try the latest backup, or NULL. */
 extern const char *repository_find_objection(void);
-/* Whether the last clone came from the repository, and the node has acknowledged no WAL since. */
+/* In a job. */
+extern bool repository_has_backup(void);
+/* Whether the last clone came from the repository, and its data has not followed a primary since. */
 extern bool repository_is_unproven(void);
+/* For the WAL receiver, when it acknowledges WAL for the data. */
+extern void repository_note_streaming(void);
 
 #endif /* PAXOSKV_PHYSICAL_REPOSITORY_H */

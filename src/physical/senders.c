@@ -511,6 +511,16 @@ bool senders_prepare_shutdown(void)
 	return laggards == NIL || !has_members || clock_ms() > asked_ms + STOP_LIMIT_MS;
 }
 
+uint32 senders_places(const struct control *control)
+{
+	const volatile Sender *senders = physical_board->senders.senders;
+	uint32 places = 0;
+
+	for (int i = 0; i < PAXOS_MAX_MEMBERS; i++)
+		places |= control_bit_of(control, senders[i].node_id);
+	return places;
+}
+
 static XLogRecPtr acknowledged_to(pid_t sender)
 {
 	XLogRecPtr lsn = InvalidXLogRecPtr;

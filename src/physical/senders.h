@@ -48,6 +48,8 @@ extern void senders_isolate(uint32 node_id);
 extern bool senders_prepare_shutdown(void);
 /* Terminates the senders that are no longer admitted, and sets "senders" and "successor_lsn". */
 extern void senders_tend(struct steward_facts *facts);
+/* Returns the places of the members that have a sender. */
+extern uint32 senders_places(const struct control *control);
 /* Returns how far a quorum has ever acknowledged it, even if the voters have changed since. */
 extern uint64 senders_majority_lsn(void);
 /* Whether that covers the position. */

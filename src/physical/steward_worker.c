@@ -71,7 +71,7 @@ typedef struct StewardWorker
 	char explained[256]; /* the last obstacle that was logged */
 
 	bool has_parked;
-	bool has_cloned; /* or has tried to */
+	bool keeps_data; /* U45: until the clone is complete, if there is room */
 	pid_t clone_job; /* positive while one is running */
 	enum job_state clone;
 
@@ -319,9 +319,11 @@ static void start_clone(StewardWorker *worker)
 	if (pg_atomic_exchange_u64(&physical_board->clone_lacks_bytes, 0) == 0)
 		primary_set_trouble(psprintf("%s It is cloning node %u.", reason, control->primary_id));
 	pg_atomic_write_u32(&physical_board->clone_needs_room, 0);
+	/* U45: data that is only too old for the primary could still take over, with the WAL of a witness. */
+	worker->keeps_data |= worker->facts.verdict == VERDICT_TOO_OLD && control_witnesses(control) != 0;
 	worker->clone_job =
-		tunnel_start_job(worker->has_cloned ? rejoin_stage_clone : rejoin_stage_first_clone, control);
-	worker->has_cloned = true;
+		tunnel_start_job(worker->keeps_data ? rejoin_stage_clone : rejoin_stage_first_clone, control);
+	worker->keeps_data = true;
 	worker->clone = worker->clone_job > 0 ? JOB_PENDING : JOB_FAILED;
 }
 
@@ -406,9 +408,10 @@ static void act_by_restarting(StewardWorker *worker, enum steward_action action)
 	switch (action)
 	{
 		case ACTION_FORGET:
-			/* WAL that this life has acknowledged may only need a restart to be replayed; see help_past_fork(). */
-			if (stock->acknowledged.timeline == worker->steward.followed_term &&
-				position_is_before(stock->replayed, stock->acknowledged))
+			/* WAL that this life has acknowledged or fetched may only need a restart to be replayed; see help_past_fork(). */
+			if ((stock->acknowledged.timeline == worker->steward.followed_term &&
+				 position_is_before(stock->replayed, stock->acknowledged)) ||
+				worker->steward.offered.timeline > stock->needed.timeline)
 				restart(SIGINT, "to replay the WAL that it has received");
 			timelines_forget_after(stock->needed.timeline);
 			restart(SIGINT, "to leave a timeline of which it has no WAL");

@@ -156,9 +156,9 @@ uint64_t control_keep_lsn(const struct control *control)
 	return oldest;
 }
 
-bool control_lacks_room(const struct control *control, uint32_t live)
+bool control_lacks_room(const struct control *control, uint32_t senders)
 {
-	uint32_t active = live & last_reported(control, REPORT_IS_READY | REPORT_RENEWS | REPORT_STORES_WAL);
+	uint32_t active = senders | control_bit_of(control, control->primary_id);
 	uint32_t cramped = active & last_reported(control, REPORT_IS_OUT_OF_ROOM);
 
 	return cramped != 0 && !voters_have_majority(control->next_voters, active & ~cramped);

@@ -223,8 +223,8 @@ uint32_t control_witnesses(const struct control *control);
  * if no such position is known.
  */
 uint64_t control_majority_lsn(const struct control *control, bool as_data);
-/* U49: whether commits depend on a voter that has no room for them. */
-bool control_lacks_room(const struct control *control, uint32_t live);
+/* U49: whether commits depend on a witness that has no room for them, given the places of the members that have a WAL sender. */
+bool control_lacks_room(const struct control *control, uint32_t senders);
 
 /* ---------------------------------------------------------------- formats (control_format.c) */
 

@@ -855,8 +855,13 @@ static bool awaits_former(const struct turn *t)
 /* U51: the others wait for this node's WAL and not for its claim, because the fault that made it restart may still be there. */
 static bool yields_as_former(const struct turn *t)
 {
+	/* A node reports nothing of its data between a fetch and its next vote. */
+	uint32_t rivals =
+		t->control->voters.places & t->facts->live & ~(1u << t->place) &
+		(others_with(t, REPORT_IS_CANDIDATE) | ~others_with(t, REPORT_VOTES | REPORT_IS_DAMAGED));
+
 	return t->facts->can_store && t->control->former_restarts && t->control->former_id == t->facts->node_id &&
-		   (others_with(t, REPORT_IS_CANDIDATE | REPORT_FETCHES) & t->control->voters.places) != 0;
+		   rivals != 0;
 }
 
 static bool should_claim(const struct turn *t)

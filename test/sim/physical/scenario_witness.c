@@ -71,11 +71,10 @@ static void witness_retention(void)
 static void out_of_room(void)
 {
 	establish(3, 3);
-	EXPECT(!control_lacks_room(control, 0x07));
+	EXPECT(!control_lacks_room(control, 0x04));
 	join(3, STORED_OFFER | REPORT_IS_OUT_OF_ROOM, END_LSN);
-	EXPECT(control_lacks_room(control, 0x07) && !control_lacks_room(control, 0x03));
-	join(2, REPORT_IS_READY, END_LSN);
-	EXPECT(!control_lacks_room(control, 0x07) && control_lacks_room(control, 0x05));
+	EXPECT(control_lacks_room(control, 0x04) && !control_lacks_room(control, 0));
+	EXPECT(!control_lacks_room(control, 0x06));
 
 	establish(3, 3);
 	start(2);

@@ -26,6 +26,8 @@ subtest 'applications' => sub {
 		'a dump of the empty database fails');
 };
 
+is($cluster->try(1, 'CREATE DATABASE copied STRATEGY file_copy')->{err}, '', 'the witness does not count as a node that is cloning');
+
 subtest 'the primary fails while only the witness has its last commits' => sub {
 	$cluster->kill(2);
 	fill_segments(1, 3);

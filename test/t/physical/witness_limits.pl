@@ -41,7 +41,7 @@ subtest "the witness's disk fills while the standby is down" => sub {
 	ok($cluster->wait_for('a write', sub { write_segment($cluster, 1)->{ok} }), 'writes resume once the standby is back');
 	$cluster->is_everywhere('SELECT count(*) FROM t', $total + 1, '... and only the acknowledged ones are there');
 	ok($cluster->wait_for('the witness to trim', sub { (`df -m --output=avail $disk` =~ /(\d+)/)[0] > 200 }), '... and the witness has room again');
-	$cluster->discard;
+	$cluster->stop($_, 'immediate') for $cluster->up_ids;
 };
 
 subtest 'both data nodes are lost' => sub {
@@ -71,7 +71,26 @@ subtest 'both data nodes are lost' => sub {
 	$node->launch;
 	$cluster->wait_for('the recovery to end', sub { $cluster->try(1, 'SELECT NOT pg_is_in_recovery()')->{out} eq 't' });
 	is($cluster->query(1, 'SELECT count(*) FROM t'), 6, "a backup and the witness's WAL restore every commit");
-	$cluster->discard;
+	$cluster->stop($_, 'immediate') for $cluster->up_ids;
+};
+
+# See partial_record.pl.  Replay is waiting for the next segment, and does not look at the fetched one.
+subtest "a candidate's WAL ends with the first part of a record" => sub {
+	my $cluster = PaxosKV::Physical->new(witness => 3, database => 'shop', conf => "paxoskv.primary_timeout = '3s'\n");
+	$cluster->suspend_worker(1, 'apply worker');
+	$cluster->settle;
+	$cluster->freeze(1, $cluster->pids_like(1, qr/paxoskv steward/));
+	$cluster->wait_for('another primary', sub { $cluster->query(2, 'SELECT pg_is_in_recovery()') eq 'f' });
+	my $segment = $cluster->query(1, 'SELECT pg_walfile_name(pg_current_wal_insert_lsn())');
+	$cluster->query(1, "SELECT pg_logical_emit_message(false, '', repeat('x', 20000000))");
+	$cluster->kill(1);
+	unlink grep { m{/([0-9A-F]{24})$} && $1 gt $segment } glob $cluster->node(1)->data_dir . '/pg_wal/*';
+	$cluster->disarm(1);
+	$cluster->query($cluster->primary, 'INSERT INTO t VALUES (1)');
+	$cluster->kill(2);
+	$cluster->start(1);
+	is($cluster->query($cluster->primary, 'SELECT count(*) FROM t'), 1, 'it replays the timeline that it has fetched');
+	$cluster->stop($_, 'immediate') for $cluster->up_ids;
 };
 
 subtest 'a witness has WAL that an election has abandoned' => sub {
