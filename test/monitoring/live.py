@@ -21,7 +21,7 @@ import urllib.request
 TOP = pathlib.Path(__file__).parents[2]
 # Labels that say how Prometheus came by a series; the test has sql_exporter's under another cluster's name.
 HOW_IT_CAME = ("job", "instance", "server", "cluster_name")
-PHYSICAL = re.compile(r"paxoskv_(schemas|standby|wal)_")
+PHYSICAL = re.compile(r"paxoskv_(failover|schemas|standby|wal)_")
 
 
 def ask(url: str, path: str, **arguments: object) -> list:
