@@ -29,6 +29,7 @@
 #include "physical/board.h"
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
+#include "physical/timelines.h"
 #include "physical/tunnel.h"
 #include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
@@ -47,16 +48,6 @@
 #define FETCH_PAUSE_MS 1000
 #define FETCH_PATIENCE_TIMEOUTS 15
 #define FETCHED_FILE XLOGDIR "/pgsql_tmp_fetched"
-
-/* The segment that contains a fork is complete only on the new timeline, so the last byte decides. */
-char *archiving_segment_name(XLogSegNo segment, List *history)
-{
-	char *name = palloc(MAXFNAMELEN);
-
-	XLogFileName(name, tliOfPointInHistory((segment + 1) * wal_segment_size - 1, history), segment,
-				 wal_segment_size);
-	return name;
-}
 
 static bool has_wal_page(int file, XLogSegNo segment, int offset)
 {
@@ -170,8 +161,8 @@ void archiving_take_over(const struct control *control)
 	for (XLogSegNo segment = first; segment < end; segment++)
 	{
 		if (n_cleared < CLEARED_SEGMENTS_MAX || segment == end - 1)
-			n_cleared += clear_padding(archiving_segment_name(segment, history), segment);
-		if (!queue(archiving_segment_name(segment, history)))
+			n_cleared += clear_padding(timelines_segment_name(segment, history), segment);
+		if (!queue(timelines_segment_name(segment, history)))
 			missing = segment;
 	}
 	pg_atomic_write_u64(&physical_board->missing_lsn, missing != 0 ? (missing + 1) * wal_segment_size : 0);
@@ -397,8 +388,8 @@ void archiving_follow(void)
 		MemoryContextSwitchTo(context);
 	}
 	while (segment < GetFlushRecPtr(NULL) / wal_segment_size &&
-		   (segment >= missing_end || fetch(segment, archiving_segment_name(segment, history))) &&
-		   !XLogArchiveIsBusy(archiving_segment_name(segment, history)))
+		   (segment >= missing_end || fetch(segment, timelines_segment_name(segment, history))) &&
+		   !XLogArchiveIsBusy(timelines_segment_name(segment, history)))
 		segment++;
 	pg_atomic_write_u64(&physical_board->archived_lsn, segment * wal_segment_size);
 }

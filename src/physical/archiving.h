@@ -22,8 +22,6 @@ extern bool archiving_finish(void);
 /* Whether the archive lacks segments from before this term.  The primary may then need another node's copy of them. */
 extern bool archiving_has_earlier_wal(const struct control *control);
 
-/* Returns the name of the file that has all of that segment, according to a timeline history. */
-extern char *archiving_segment_name(XLogSegNo segment, List *history);
 /* Writes a node's copy of a segment to the file.  Returns JOB_FAILED if that node has none, and JOB_PENDING if it has not told. */
 extern enum job_state archiving_download(const struct control *control, uint32 node_id, XLogSegNo segment,
 										 const char *name, int file);

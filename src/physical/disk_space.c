@@ -28,7 +28,6 @@
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
 #include "physical/node_file.h"
-#include "physical/senders.h"
 #include "physical/tablespaces.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -248,15 +247,13 @@ static uint64 estimate_time_left(XLogRecPtr archived, XLogRecPtr end, uint64 roo
 }
 
 /* Returns whether unarchived WAL has used up the space. */
-static bool watch_archive(void)
+static bool watch_archive(bool is_witness_full)
 {
 	XLogRecPtr archived = pg_atomic_read_u64(&physical_board->archived_lsn);
 	XLogRecPtr end = GetFlushRecPtr(NULL);
 	uint64 reserve = primary_reserve();
 	uint64 available = wal_room();
 	bool is_out = archived != 0 && available < reserve && end > archived + standby_reserve() / 2;
-	const struct control *control = physical_read_control();
-	bool is_witness_full = control_lacks_room(control, senders_places(control));
 	uint32 refuses = is_out || is_witness_full;
 
 	pg_atomic_write_u32(&paxos_shared->state.vitals.is_witness_full, is_witness_full);
@@ -366,7 +363,7 @@ uint64 disk_shortage(void)
 	return shortage;
 }
 
-void disk_watch(void)
+void disk_watch(bool is_witness_full)
 {
 	static uint64 had_room_ms = 0;
 	bool is_full =
@@ -374,7 +371,7 @@ void disk_watch(void)
 
 	if (!RecoveryInProgress())
 	{
-		bool is_inherited = watch_archive() || (is_full && is_full_of_temporary_files());
+		bool is_inherited = watch_archive(is_witness_full) || (is_full && is_full_of_temporary_files());
 
 		if (!is_full || is_inherited || had_room_ms == 0)
 			had_room_ms = clock_ms();

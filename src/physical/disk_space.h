@@ -17,8 +17,8 @@ extern bool disk_is_full(int n_segments);
 extern void disk_keep_ballast(void);
 /* Returns false if there was none. */
 extern bool disk_drop_ballast(void);
-/* For the WAL keeper, at every turn. */
-extern void disk_watch(void);
+/* For the WAL keeper, at every turn.  The argument says whether commits depend on a witness that is out of room (U49). */
+extern void disk_watch(bool is_witness_full);
 /* On the primary: returns how much of their reserves of free space its disks have lost. */
 extern uint64 disk_shortage(void);
 /* Returns how much WAL a standby would have to give up to have its reserve of free space. */

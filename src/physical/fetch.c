@@ -9,7 +9,6 @@
 #include "access/xlog_internal.h"
 #include "storage/ipc.h"
 
-#include "physical/archiving.h"
 #include "physical/fetch.h"
 #include "physical/receiver.h"
 #include "physical/timelines.h"
@@ -91,7 +90,7 @@ void fetch_wal(Permit permit)
 	{
 		uint32 offset = XLogSegmentOffset(writer->lsn, wal_segment_size);
 
-		download(&fetch, archiving_segment_name(writer->lsn / wal_segment_size, writer->history), offset,
+		download(&fetch, timelines_segment_name(writer->lsn / wal_segment_size, writer->history), offset,
 				 (uint32) Min(end.lsn - writer->lsn, wal_segment_size - offset));
 	}
 	ereport(LOG, (errmsg("paxoskv has fetched WAL from node %u", fetch.donor_id),

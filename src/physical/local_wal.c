@@ -15,9 +15,9 @@
 #include "storage/fd.h"
 #include "storage/shmem.h"
 
-#include "physical/archiving.h"
 #include "physical/data_files.h"
 #include "physical/local_wal.h"
+#include "physical/timelines.h"
 #include "store/shared/injection.h"
 
 typedef struct WalFiles
@@ -35,7 +35,7 @@ static void close_segment(XLogReaderState *reader)
 
 static char *segment_path(const WalFiles *files, XLogSegNo segment)
 {
-	return file_join(files->directory, archiving_segment_name(segment, files->history));
+	return file_join(files->directory, timelines_segment_name(segment, files->history));
 }
 
 static int read_page(XLogReaderState *reader, XLogRecPtr page, int length, XLogRecPtr record, char *buffer)

@@ -175,7 +175,7 @@ static const char *stage_wal(const struct control *control, List *history, XLogS
 {
 	List *values;
 
-	while (!disk_is_full(SPARE_SEGMENTS) && fetch_from_archive(archiving_segment_name(segment, history)))
+	while (!disk_is_full(SPARE_SEGMENTS) && fetch_from_archive(timelines_segment_name(segment, history)))
 		segment++;
 	if (!tunnel_query(control, "SELECT pg_switch_wal() - '0/0'", &values))
 		return "The primary has not completed its WAL segment.";
@@ -184,7 +184,7 @@ static const char *stage_wal(const struct control *control, List *history, XLogS
 		return "The archive has WAL that the primary has not written.";
 	for (segment = Min(segment, *last); segment <= *last; segment++)
 	{
-		const char *name = archiving_segment_name(segment, history);
+		const char *name = timelines_segment_name(segment, history);
 
 		if (disk_is_full(SPARE_SEGMENTS))
 			return "There is not enough disk space for the WAL since the backup.";

@@ -100,6 +100,20 @@ List *timelines_parse_history(const char *text, TimeLineID timeline)
 	return lcons(newest, history);
 }
 
+/* The segment that contains a fork is complete only on the new timeline, so the last byte decides. */
+TimeLineID timelines_of_segment(XLogSegNo segment, List *history)
+{
+	return tliOfPointInHistory((segment + 1) * wal_segment_size - 1, history);
+}
+
+char *timelines_segment_name(XLogSegNo segment, List *history)
+{
+	char *name = palloc(MAXFNAMELEN);
+
+	XLogFileName(name, timelines_of_segment(segment, history), segment, wal_segment_size);
+	return name;
+}
+
 bool timelines_contain(List *history, struct wal_position position)
 {
 	struct wal_position *ends = palloc(list_length(history) * sizeof(*ends));

@@ -22,6 +22,9 @@ extern void timelines_forget_after(TimeLineID timeline);
 extern char *timelines_derive_history(const char *history, TimeLineID timeline);
 /* Like readTimeLineHistory(), for the contents of that timeline's file. */
 extern List *timelines_parse_history(const char *text, TimeLineID timeline);
+/* The timeline and the name of the file that has all of that segment, according to a history. */
+extern TimeLineID timelines_of_segment(XLogSegNo segment, List *history);
+extern char *timelines_segment_name(XLogSegNo segment, List *history);
 /* U8: whether WAL that ends at the position is a prefix of that history, whose newest timeline has no end. */
 extern bool timelines_contain(List *history, struct wal_position position);
 

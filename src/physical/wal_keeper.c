@@ -31,6 +31,7 @@
 #include "physical/rejoin.h"
 #include "physical/replay.h"
 #include "physical/runaways.h"
+#include "physical/senders.h"
 #include "physical/term/term.h"
 #include "store/apply/log_segments.h"
 #include "store/shared/clock.h"
@@ -188,8 +189,9 @@ static void note_shutdown(int code, Datum argument)
 static long take_turn(void *state, bool has_new_settings)
 {
 	WalKeeper *keeper = state;
+	const struct control *control = physical_read_control();
 
-	disk_watch();
+	disk_watch(control_lacks_room(control, senders_places(control)));
 	if (!RecoveryInProgress())
 		runaways_watch();
 	freshness_measure();

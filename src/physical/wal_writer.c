@@ -14,7 +14,6 @@
 #include "pgstat.h"
 #include "storage/fd.h"
 
-#include "physical/archiving.h"
 #include "physical/data_files.h"
 #include "physical/timelines.h"
 #include "physical/wal_writer.h"
@@ -59,7 +58,7 @@ WalWriter wal_writer_begin(const char *directory, struct wal_position own_end, X
 
 TimeLineID wal_writer_timeline(const WalWriter *writer)
 {
-	return tliOfPointInHistory(writer->lsn | (wal_segment_size - 1), writer->history);
+	return timelines_of_segment(writer->lsn / wal_segment_size, writer->history);
 }
 
 /* A file with all its blocks can be flushed without its metadata. */
@@ -69,7 +68,7 @@ static void open_segment(WalWriter *writer)
 	int file;
 
 	snprintf(writer->path, sizeof(writer->path), "%s/%s", writer->directory,
-			 archiving_segment_name(writer->lsn / wal_segment_size, writer->history));
+			 timelines_segment_name(writer->lsn / wal_segment_size, writer->history));
 	writer->is_new = !file_exists(writer->path);
 	file = writer->is_new ? open_file(file_join(writer->directory, NEW_SEGMENT), O_CREAT | O_TRUNC)
 						  : open_file(writer->path, 0);
