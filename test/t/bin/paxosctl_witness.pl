@@ -80,6 +80,8 @@ subtest 'replacing and removing it' => sub {
 	$cluster->kill(3);
 	$cluster->plain_server(3, @small);
 	like($cluster->set_up(3, 'join', '--witness', '--force', '-y'), qr/^0 .*node 3, a witness.*healthy/s, 'a lost witness is replaced');
+	# A node reports a quorum only after its first round of heartbeats.
+	$cluster->wait_for('its quorum', sub { on(3, 'SELECT quorum FROM paxos_status()') eq 't' });
 	like($cluster->ctl(3, 'leave', '-y'), qr/^0 .*plain server/s, 'it leaves');
 	is(on(2, 'SELECT count(*) FROM paxoskv.nodes WHERE voter'), 2, '... and no longer votes');
 	$cluster->node(4)->start;
