@@ -362,7 +362,10 @@ static bool is_election_over(const struct turn *t)
 
 static bool has_donor(const struct turn *t)
 {
-	return t->facts->can_store && find_donor(t, ~t->steward->tried) >= 0;
+	uint32_t voters = t->control->voters.places | t->control->next_voters.places;
+
+	/* U30: a replica must have no WAL that the election can abandon. */
+	return t->facts->can_store && (voters >> t->place & 1) != 0 && find_donor(t, ~t->steward->tried) >= 0;
 }
 
 /* A candidate that is ahead needs this node's vote, and will win at once unless it is unfit or the former primary. */

@@ -82,6 +82,15 @@ void oracle_omit(const struct node *node, Wal wal, bool as_data)
 					 : "stored WAL begins after WAL that no majority has had");
 }
 
+/* U30: a replica shows whatever it has replayed. */
+void oracle_fetch(const struct node *node)
+{
+	const struct control *control = &node->server.control;
+
+	if (((control->voters.places | control->next_voters.places) & control_bit_of(control, node->id)) == 0)
+		fail("a replica fetches WAL that the election can abandon");
+}
+
 void oracle_clone(const struct node *node)
 {
 	const struct data *data = &node->data;

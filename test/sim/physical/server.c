@@ -230,6 +230,8 @@ static void perform(struct node *node, enum steward_action action, const struct 
 		case ACTION_FOLLOW:
 		case ACTION_STORE:
 		case ACTION_FETCH:
+			if (action == ACTION_FETCH)
+				oracle_fetch(node);
 			release_receiver(node, action, facts);
 			break;
 		case ACTION_CLONE:

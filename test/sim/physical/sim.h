@@ -258,6 +258,7 @@ void oracle_promote(const struct node *node, uint32_t timeline);
 void oracle_receive(const struct node *node, Wal record);
 void oracle_hold(const struct node *node, Wal wal, bool as_data);
 void oracle_omit(const struct node *node, Wal wal, bool as_data);
+void oracle_fetch(const struct node *node);
 void oracle_clone(const struct node *node);
 void oracle_discard(const struct node *node);
 void oracle_restart(struct node *node);
