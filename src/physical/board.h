@@ -102,6 +102,7 @@ typedef struct ReceiverBoard
 	uint64 pings_asked;
 	Pong pong;
 	bool is_storing;            /* U48: the stream is not replayed */
+	uint64 too_old_term;        /* the last one whose primary lacked WAL that was to be stored */
 	struct wal_position stored; /* see struct steward_facts */
 } ReceiverBoard;
 

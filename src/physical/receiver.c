@@ -156,6 +156,8 @@ static void report_failure(void)
 		board->verdict = connection.reply.verdict;
 		board->verdict_term = connection.control->term;
 	}
+	else if (connection.reply.verdict == VERDICT_TOO_OLD)
+		board->too_old_term = connection.control->term;
 	SpinLockRelease(&board->mutex);
 	primary_set_trouble(psprintf("This node could not stream WAL from node %u. %s",
 								 connection.control->primary_id, link->failure));

@@ -38,6 +38,7 @@
 #define REPEAT_MIN_MS 5
 /* If WAL keeps arriving, it is acknowledged after this much. */
 #define BATCH_BYTES (1024 * 1024)
+#define BACKLOG_BYTES_MAX ((uint64) 1024 * 1024 * 1024)
 
 typedef struct Stream
 {
@@ -290,17 +291,23 @@ static XLogRecPtr find_common(List *history)
 	return InvalidXLogRecPtr;
 }
 
-/* U48: WAL that could be trimmed at once is skipped. */
-static XLogRecPtr choose_start(List *history)
+/* U48: WAL that a majority has as data is skipped, except for a backlog of the archive that takes only seconds, and that the primary has. */
+static void choose_start(Stream *stream, const char *history, TimeLineID timeline)
 {
 	const struct control *control = physical_read_control();
-	XLogRecPtr common = find_common(history);
+	XLogRecPtr common = find_common(timelines_parse_history(history, timeline));
 	XLogRecPtr start = common != InvalidXLogRecPtr ? Max(common, control_majority_lsn(control, true))
 												   : control_majority_lsn(control, false);
+	XLogRecPtr unarchived = Max(common, control->archived_lsn);
 
-	if (start == InvalidXLogRecPtr)
+	if ((stream->record_end = start) == InvalidXLogRecPtr)
 		proc_exit(0);
-	return start;
+	if (paxoskv_witness && control->archived_lsn != 0 && unarchived < start &&
+		start - unarchived <= BACKLOG_BYTES_MAX && board->too_old_term != timeline &&
+		!disk_is_low_for_storing())
+		start = unarchived;
+	stream->writer = wal_writer_begin(STORED_WAL, end, start, history, timeline);
+	stream->flushed = stream->writer.lsn;
 }
 
 /* U17: whatever this node may have acknowledged precedes the primary's position. */
@@ -321,7 +328,6 @@ void stored_wal_receive(Permit permit)
 		AllocSetContextCreate(TopMemoryContext, "paxoskv stored WAL", ALLOCSET_DEFAULT_SIZES);
 	TimeLineID timeline = (TimeLineID) permit.term;
 	Stream stream = {0};
-	const char *history;
 
 	receiver_log_in(permit);
 	MemoryContextSwitchTo(TopMemoryContext);
@@ -330,10 +336,7 @@ void stored_wal_receive(Permit permit)
 		elog(FATAL, "the primary has sent an invalid size of WAL segments");
 	if (permit.has_lost_wal)
 		note_primary_position(timeline);
-	history = llast(receiver_query(psprintf("TIMELINE_HISTORY %u", timeline)));
-	stream.record_end = choose_start(timelines_parse_history(history, timeline));
-	stream.writer = wal_writer_begin(STORED_WAL, end, stream.record_end, history, timeline);
-	stream.flushed = stream.writer.lsn;
+	choose_start(&stream, llast(receiver_query(psprintf("TIMELINE_HISTORY %u", timeline))), timeline);
 	file_make_directory(STORED_WAL);
 	/* PostgreSQL would go on to the fork, from a file that a clone need not have.  So each timeline gets a connection of its own. */
 	for (;; receiver_log_in(permit))

@@ -53,7 +53,12 @@ subtest 'both data nodes are lost' => sub {
 	$repository->run($cluster->node(1), @$_) for ['stanza-create'], [ 'backup', '--start-fast' ];
 	# The archive gets neither the WAL nor the history file of the last timeline.
 	append_to_file($outage, '');
+	# Nor may the witness skip what the data nodes get while it is away.
+	$cluster->stop(3);
 	write_segment($cluster, 1) for 1 .. 2;
+	$cluster->query(1, 'SELECT pg_sleep(7)');
+	$cluster->start(3);
+	$cluster->settle;
 	$cluster->transfer(2);
 	write_segment($cluster, 2) for 1 .. 2;
 	$cluster->settle;
