@@ -60,6 +60,7 @@ subtest 'what is refused' => sub {
 subtest 'settings and restarts' => sub {
 	like($cluster->ctl(3, 'settings', 'set', 'lock_timeout', '1min'), qr/^0 [^\n]*version 1\.\n\z/, 'a change does not wait for the witness');
 	like($cluster->ctl(3, 'settings'), qr/^0 .*lock_timeout/s, "... which shows the cluster's settings");
+	$cluster->ctl(1, 'settings', 'set', 'max_files_per_process', 500);
 	my $started = on(3, 'SELECT pg_postmaster_start_time()');
 	like($cluster->ctl(3, 'restart', '--all'), qr/^0 .*moving the primary from node 1 to node 2/s, 'a rolling restart');
 	isnt(on(3, 'SELECT pg_postmaster_start_time()'), $started, '... includes it');
@@ -91,6 +92,7 @@ subtest 'replacing and removing it' => sub {
 subtest 'turning it into a data node' => sub {
 	like($cluster->set_up(4, 'join', '-y'), qr/^0 .*from a witness into a data node.*healthy/s, 'one command does that');
 	is(on(4, "SELECT sum(n), current_setting('work_mem'), current_setting('lock_timeout') FROM fruit"), '3|5MB|1min', 'it has the rows and settings');
+	is(on(4, 'SHOW max_files_per_process'), 500, '... even those that need a restart');
 	like($cluster->ctl(1, 'transfer-primary', 4), qr/^0 /, '... and can become the primary');
 };
 

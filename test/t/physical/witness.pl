@@ -32,6 +32,11 @@ subtest 'the primary fails while only the witness has its last commits' => sub {
 	$cluster->kill(2);
 	fill_segments(1, 3);
 	cmp_ok(scalar segments(), '>=', 4, 'the witness keeps what the standby lacks');
+	$cluster->query(1, 'SELECT pg_sleep(0.5)');
+	my $needed = (segments())[-3];
+	unlink $needed;
+	ok($cluster->wait_for('the witness', sub { insert(1); -e $needed }), '... and requests it again if somebody removes it');
+	insert(1);
 	$cluster->kill($_) for 1, 3;
 	$cluster->start(2, 3);
 	is($cluster->query($cluster->primary, 'SELECT count(*) FROM t'), $total, 'the standby takes over with all commits');
