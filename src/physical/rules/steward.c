@@ -858,13 +858,18 @@ static bool awaits_former(const struct turn *t)
 /* U51: the others wait for this node's WAL and not for its claim, because the fault that made it restart may still be there. */
 static bool yields_as_former(const struct turn *t)
 {
-	/* A node reports nothing of its data between a fetch and its next vote. */
-	uint32_t rivals =
-		t->control->voters.places & t->facts->live & ~(1u << t->place) &
-		(others_with(t, REPORT_IS_CANDIDATE) | ~others_with(t, REPORT_VOTES | REPORT_IS_DAMAGED));
+	const struct control *control = t->control;
 
-	return t->facts->can_store && t->control->former_restarts && t->control->former_id == t->facts->node_id &&
-		   rivals != 0;
+	if (!t->facts->can_store || !control->former_restarts || control->former_id != t->facts->node_id)
+		return false;
+	/* Just after a restart, a report shows better who is live.  A node reports nothing of its data between a fetch and its next vote. */
+	for (int i = 0; i < (int) control->config.n_members; i++)
+		if (i != t->place && (control->voters.places >> i & 1) != 0 &&
+			control->nodes[i].report.term == control->term &&
+			(control_has_flag(control, i, REPORT_IS_CANDIDATE) ||
+			 !control_has_flag(control, i, REPORT_VOTES | REPORT_IS_DAMAGED | REPORT_IS_WITNESS)))
+			return true;
+	return false;
 }
 
 static bool should_claim(const struct turn *t)

@@ -365,10 +365,10 @@ static void abandoned_wal(void)
 	expect_fetch(1);
 }
 
-/* Node 1 has resigned, or has been deposed by node 3.  The hosted node can win. */
+/* Node 1 has resigned, or has been deposed by node 3.  The hosted node can win, and node 4 is a replica. */
 static void start_after_resignation(uint32_t id, uint32_t deposer_id, uint32_t flags)
 {
-	establish(3, 3);
+	establish(3, 4);
 	submit(deposer_id, (struct control_command){.kind = CONTROL_DEPOSE,
 												.report.flags = flags,
 												.slot = deposer_id == 1 ? 0 : control->renewal_slot});
@@ -418,12 +418,14 @@ static void restarted_donor(void)
 	EXPECT(command.report.position.lsn == END_LSN + 1);
 
 	start_after_resignation(1, 1, 0);
+	vote(4, CANDIDACY, END_LSN);
 	EXPECT(ask() == CONTROL_CLAIM);
 	vote(3, CANDIDACY, END_LSN);
 	EXPECT(ask_after(1000 + TIMEOUT_MS / 2 - 1) != CONTROL_CLAIM && ask_after(1) == CONTROL_CLAIM);
 	/* Node 3 has ended a fetch, and has yet to vote again. */
 	start_after_resignation(1, 1, 0);
 	vote(3, 0, END_LSN);
+	facts.live = 0x01;
 	EXPECT(ask() != CONTROL_CLAIM);
 	start_after_resignation(1, 1, 0);
 	vote(3, CANDIDACY, END_LSN);
