@@ -47,7 +47,6 @@ typedef struct Stream
 	XLogRecPtr flushed;
 	XLogRecPtr
 		record_end; /* the last one that was noted, or else the one from which this stream was wanted */
-	int n_files;    /* at least this many segments are stored */
 	bool has_room;
 	uint64 tended_ms;
 	uint64 heard_ms;
@@ -145,29 +144,18 @@ static void trim(Stream *stream)
 {
 	const struct control *control = physical_read_control();
 	XLogRecPtr lsn = control_majority_lsn(control, true);
-	List *names = list_segments();
 	ListCell *cell;
 
-	if (list_length(names) < stream->n_files)
-		ereport(FATAL,
-				(errcode(ERRCODE_UNDEFINED_FILE),
-				 errmsg("stored WAL has been removed from \"%s\"", STORED_WAL),
-				 errdetail("It may have had the only second copy of some commits, so it is requested again."),
-				 errhint("Do not remove those files. paxoskv does that as soon as it is safe.")));
-	stream->n_files = list_length(names);
 	if (control->archived_lsn != 0)
 		lsn = disk_is_low_for_storing() ? Max(lsn, control->archived_lsn) : Min(lsn, control->archived_lsn);
-	foreach (cell, names)
+	foreach (cell, list_segments())
 	{
 		TimeLineID timeline;
 		XLogSegNo segment;
 
 		XLogFromFileName((char *) lfirst(cell), &timeline, &segment, wal_segment_size);
 		if (segment < Min(Min(lsn, stream->flushed) / wal_segment_size, last_record_segment))
-		{
 			file_remove_tree(file_join(STORED_WAL, lfirst(cell)));
-			stream->n_files--;
-		}
 	}
 	stream->has_room = disk_watch_storing(lsn, stream->flushed);
 	stream->tended_ms = clock_ms();
@@ -303,47 +291,25 @@ static XLogRecPtr find_common(List *history)
 	return InvalidXLogRecPtr;
 }
 
-/* Returns the first position from "lsn" on that is not stored. */
-static XLogRecPtr find_gap(XLogRecPtr lsn, XLogRecPtr common, List *history)
-{
-	for (XLogSegNo segment = lsn / wal_segment_size; segment < common / wal_segment_size; segment++)
-		if (!file_exists(file_join(STORED_WAL, timelines_segment_name(segment, history))))
-			return segment * wal_segment_size;
-	return Max(lsn, common);
-}
-
 /*
- * U49: a witness goes back for WAL of which only the primary has a copy, as when somebody has removed its files.  It also does that for WAL that only
- * the archive lacks, if it takes only seconds.  Returns "start" if there is none.
+ * U48: the stream never begins before the end of what is stored, so no segment can get a hole.  It skips WAL that a majority has as data, except for a
+ * backlog of the archive that takes only seconds, and that the primary has.
  */
-static XLogRecPtr find_missing(const struct control *control, XLogRecPtr start, XLogRecPtr common,
-							   List *history)
-{
-	XLogRecPtr copied = Max(control_majority_lsn(control, true), control->archived_lsn);
-	XLogRecPtr unarchived =
-		control->archived_lsn != 0 ? find_gap(control->archived_lsn, common, history) : start;
-
-	if (copied != InvalidXLogRecPtr)
-		start = Min(start, find_gap(copied, common, history));
-	return unarchived < start && start - unarchived <= BACKLOG_BYTES_MAX && !disk_is_low_for_storing()
-			   ? unarchived
-			   : start;
-}
-
-/* U48: WAL that a majority has as data is skipped. */
-static void choose_start(Stream *stream, const char *history_text, TimeLineID timeline)
+static void choose_start(Stream *stream, const char *history, TimeLineID timeline)
 {
 	const struct control *control = physical_read_control();
-	List *history = timelines_parse_history(history_text, timeline);
-	XLogRecPtr common = find_common(history);
+	XLogRecPtr common = find_common(timelines_parse_history(history, timeline));
 	XLogRecPtr start = common != InvalidXLogRecPtr ? Max(common, control_majority_lsn(control, true))
 												   : control_majority_lsn(control, false);
+	XLogRecPtr unarchived = Max(common, control->archived_lsn);
 
 	if ((stream->record_end = start) == InvalidXLogRecPtr)
 		proc_exit(0);
-	if (paxoskv_witness && board->too_old_term != timeline)
-		start = find_missing(control, start, common, history);
-	stream->writer = wal_writer_begin(STORED_WAL, end, start, history_text, timeline);
+	if (paxoskv_witness && control->archived_lsn != 0 && unarchived < start &&
+		start - unarchived <= BACKLOG_BYTES_MAX && board->too_old_term != timeline &&
+		!disk_is_low_for_storing())
+		start = unarchived;
+	stream->writer = wal_writer_begin(STORED_WAL, end, start, history, timeline);
 	stream->flushed = stream->writer.lsn;
 }
 

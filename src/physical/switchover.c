@@ -221,11 +221,14 @@ bool switchover_has_sessions(void)
 
 /* ---------------------------------------------------------------- a caller on the former primary */
 
-/* If the election needs this node's vote, the session has to end first. */
+/* If the next term needs this node's vote or its disk, the session has to end first. */
 static bool may_outlast_shutdown(const struct control *control)
 {
+	uint32 others = physical_live_places(control) & ~control_bit_of(control, (uint32) paxoskv_node_id);
+
 	return !RecoveryInProgress() && control->former_shuts_down && MyProcPort != NULL &&
-		   steward_is_dispensable(control, physical_live_places(control), (uint32) paxoskv_node_id);
+		   steward_is_dispensable(control, others, (uint32) paxoskv_node_id) &&
+		   !control_lacks_room(control, others);
 }
 
 /* This runs in a signal handler. */

@@ -108,7 +108,7 @@ static bool is_quorum(const struct control *control, uint32_t places)
 
 /*
  * How far that member is known to have had the primary's history.  A position on an earlier timeline may be beyond a fork, but keep_lsn is
- * lowered to each fork (U19).  The result does not fall when the member restarts or is lost, because a witness may then be the only way on.
+ * lowered to each fork (U19).  A standby's result does not fall when it restarts or is lost, because a witness may then be the only way on.
  */
 static uint64_t held_lsn(const struct control *control, uint32_t place, bool as_data)
 {

@@ -32,11 +32,6 @@ subtest 'the primary fails while only the witness has its last commits' => sub {
 	$cluster->kill(2);
 	fill_segments(1, 3);
 	cmp_ok(scalar segments(), '>=', 4, 'the witness keeps what the standby lacks');
-	$cluster->query(1, 'SELECT pg_sleep(0.5)');
-	my $needed = (segments())[-3];
-	unlink $needed;
-	ok($cluster->wait_for('the witness', sub { insert(1); -e $needed }), '... and requests it again if somebody removes it');
-	insert(1);
 	$cluster->kill($_) for 1, 3;
 	$cluster->start(2, 3);
 	is($cluster->query($cluster->primary, 'SELECT count(*) FROM t'), $total, 'the standby takes over with all commits');
@@ -44,8 +39,17 @@ subtest 'the primary fails while only the witness has its last commits' => sub {
 	insert(2);
 	$cluster->start(1);
 	$cluster->is_everywhere('SELECT count(*) FROM t', $total, 'the former primary rejoins');
+	$cluster->query(2, 'CHECKPOINT');
 	fill_segments(2, 1);
 	ok($cluster->wait_for('the witness to trim', sub { insert(2); segments() == 1 }), '... and the witness then removes what both have');
+
+	my $number = substr((segments())[0], -16);
+	$cluster->kill(2);
+	insert($cluster->primary);
+	is(scalar(grep { substr($_, -16) lt $number } segments()), 0, '... and does not request that again after a failover');
+	$cluster->start(2);
+	$cluster->transfer(2);
+	$cluster->settle;
 };
 
 subtest 'the standby misses a whole term' => sub {
