@@ -10,7 +10,6 @@
 #include "tcop/pquery.h"
 #include "utils/guc.h"
 
-#include "physical/board.h"
 #include "physical/freshness.h"
 #include "health/health.h"
 #include "health/readiness.h"
@@ -41,8 +40,8 @@ static const char *show_readiness(void)
 	if (primary_active_term() != 0)
 		return "primary";
 	if (paxoskv_physical)
-		return RecoveryInProgress() && !physical_is_witness() && freshness_is_within_bound() ? "standby"
-																							 : "unready";
+		return RecoveryInProgress() && !paxoskv_witness && freshness_is_within_bound() ? "standby"
+																					   : "unready";
 	if (!client_try_sync(clock_ms() + health_patience_ms()))
 		return "unready";
 	return is_leader() ? "leader" : "follower";

@@ -30,7 +30,7 @@ uint32 access_own_vitals(const struct control *control)
 {
 	int place = control_place(control, (uint32) paxoskv_node_id);
 
-	if (!access_is_voter(control, place) || control->nodes[place].floor.lsn == 0 || physical_is_witness() ||
+	if (!access_is_voter(control, place) || control->nodes[place].floor.lsn == 0 || paxoskv_witness ||
 		control_has_flag(control, place, REPORT_IS_REPLACEABLE) ||
 		(RecoveryInProgress() && !HotStandbyActive()))
 		return VITAL_PROBES_LOGINS;

@@ -144,11 +144,6 @@ bool physical_is_current(const struct control *control)
 								 physical_board->life);
 }
 
-bool physical_is_witness(void)
-{
-	return paxoskv_physical && paxoskv_witness;
-}
-
 struct wal_position physical_stored_position(void)
 {
 	struct wal_position stored;

@@ -239,8 +239,6 @@ extern uint32 physical_live_places(const struct control *control);
 /* U1: whether this life's first report has come back through the log.  Until then, the control state may be an old one. */
 extern bool physical_is_current(const struct control *control);
 
-/* U48: whether this node is declared never to have data. */
-extern bool physical_is_witness(void);
 /* The end of the WAL that this node has stored without replaying it, or 0. */
 extern struct wal_position physical_stored_position(void);
 

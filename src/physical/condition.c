@@ -73,7 +73,7 @@ static uint32 measure_standby(uint64 *lag_ms)
 	uint64 now_ms = clock_ms();
 	bool streams;
 
-	if (physical_is_witness())
+	if (paxoskv_witness)
 	{
 		struct wal_position stored = physical_stored_position();
 

@@ -319,7 +319,7 @@ void replay_watch(void)
 {
 	const struct control *control = physical_read_control();
 
-	if (physical_is_witness())
+	if (paxoskv_witness)
 		return;
 	if (RecoveryInProgress())
 		measure_backlog(control);
