@@ -331,9 +331,19 @@ static bool is_abandoned(const struct control *control, struct wal_position posi
 	return false;
 }
 
+/* U51: the place of a former primary that is restarting, for as long as it is waited for. */
+static uint32_t restarting_former(const struct turn *t)
+{
+	return t->control->former_restarts && !has_lasted(t, t->steward->term_ms, RESTART_GRACE_MS)
+			   ? control_bit_of(t->control, t->control->former_id)
+			   : 0;
+}
+
 /* Returns the place of the live member that offers the most WAL beyond this node's data, or -1.  It can be this node itself. */
 static int find_donor(const struct turn *t, uint32_t places)
 {
+	/* A node's first report can arrive before it counts as live. */
+	uint32_t live = t->facts->live | restarting_former(t);
 	struct wal_position best = t->steward->stock.replayed;
 	int donor = -1;
 
@@ -341,7 +351,7 @@ static int find_donor(const struct turn *t, uint32_t places)
 	{
 		const struct control_report *report = &t->control->nodes[i].report;
 
-		if (((places & t->facts->live) >> i & 1) == 0 || (report->flags & REPORT_OFFERS_WAL) == 0 ||
+		if (((places & live) >> i & 1) == 0 || (report->flags & REPORT_OFFERS_WAL) == 0 ||
 			!position_is_before(best, report->position) || is_abandoned(t->control, report->position))
 			continue;
 		best = report->position;
@@ -848,11 +858,10 @@ static bool awaits_successor(const struct turn *t)
 /* U51: its next life offers the WAL that no standby has received, without which it would have to clone. */
 static bool awaits_former(const struct turn *t)
 {
-	int place = control_place(t->control, t->control->former_id);
+	uint32_t former = restarting_former(t);
 
-	return t->facts->can_store && t->control->former_restarts && place >= 0 &&
-		   (t->control->nodes[place].report.flags & REPORT_OFFERS_WAL) == 0 &&
-		   !has_lasted(t, t->steward->term_ms, RESTART_GRACE_MS);
+	return t->facts->can_store && former != 0 &&
+		   (t->control->nodes[__builtin_ctz(former)].report.flags & REPORT_OFFERS_WAL) == 0;
 }
 
 /* U51: the others wait for this node's WAL and not for its claim, because the fault that made it restart may still be there. */

@@ -382,7 +382,7 @@ static void start_after_resignation(uint32_t id, uint32_t deposer_id, uint32_t f
 	publish(CONTROL_REPORT);
 }
 
-/* U51: candidates wait a second for the offer of a primary that restarts, and fetch from it even if it is a candidate itself. */
+/* U51: candidates wait a second for the offer of a primary that restarts, and fetch from it even if it is a candidate itself, or not live yet. */
 static void awaiting_restart(void)
 {
 	start_after_resignation(2, 1, 0);
@@ -391,7 +391,6 @@ static void awaiting_restart(void)
 	vote(1, REPORT_OFFERS_WAL, END_LSN);
 	EXPECT(ask() == CONTROL_CLAIM);
 	start_after_resignation(2, 1, 0);
-	facts.live = 0x07;
 	vote(1, CANDIDACY | REPORT_OFFERS_WAL, END_LSN + 1);
 	expect_fetch(1);
 	start_after_resignation(2, 1, 0);
