@@ -58,4 +58,17 @@ subtest 'the other standby fails while a node clones' => sub {
 	$cluster->is_everywhere('SELECT count(*) FROM t', $total, 'all nodes have them in the end');
 };
 
+subtest 'only a standby that nobody can follow has the last commits' => sub {
+	my $primary = $cluster->settle;
+	my ($closed, $behind) = $cluster->standbys;
+	$cluster->stop($behind);
+	insert($primary);
+	PaxosKV::Cluster::write_lines($cluster->node($closed)->data_dir . '/pg_hba.conf', 'local all all trust');
+	$cluster->node($closed)->reload;
+	$cluster->kill($primary);
+	$cluster->start($behind);
+	is($cluster->primary, $behind, 'the other one takes over');
+	is($cluster->query($behind, 'SELECT count(*) FROM t'), $total, '... with those commits');
+};
+
 done_testing();
