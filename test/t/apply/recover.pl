@@ -138,7 +138,7 @@ subtest 'commands that stop every node' => sub {
 	recover(1, qr/55000.*Node 3 is not reachable.*force => true/s);
 	$cluster->expect_snapshot(2, 3);
 	$cluster->expect([ 2, 3 ], 'difference', like => qr/was called on another node/);
-	disarm_after(1, $slot + 1);
+	disarm_after($_, $slot + 1) for 1, 2;
 	my $result = recover(1, qr/^2\|@{[ $slot + 1 ]}\|command s\d+-\d+, with 1 operation, which failed with: planted\n2\|$slot\|that node's state/, 'force => true');
 	$cluster->query(1, 'DROP TABLE armed');
 	is($cluster->get(1, 'after'), 'it', 'that node serves at once, and later commands are applied');
