@@ -511,7 +511,9 @@ static bool is_forced(const struct plan_view *view, const struct paxos_config *n
 
 static bool is_acceptable(const struct plan_view *view, const struct paxos_config *next)
 {
-	if (view->outdated || !has_data_majority(view, next))
+	if (view->outdated)
+		return false;
+	if (!has_data_majority(view, next))
 		return false;
 	if (is_forced(view, next))
 		return true;
