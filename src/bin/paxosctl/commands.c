@@ -74,7 +74,7 @@ const struct command commands[] = {
 	 "Shows which nodes override a setting, as with ALTER SYSTEM, and which need a restart.\n"
 	 "All commands of this group need a superuser, and work on any node.",
 	 run_settings},
-	{"settings set", "NAME VALUE [NAME VALUE]...", 1, WORDS_MAX, 0, COMPLETE_NOTHING,
+	{"settings set", "NAME VALUE [NAME VALUE]...", 1, WORDS_MAX, ONE(OPTION_FORCE), COMPLETE_NOTHING,
 	 "change settings on all nodes",
 	 "The nodes first check that they would still start. They then reload their\n"
 	 "configuration; one that is down does so when it returns. Write a value as in\n"
@@ -82,26 +82,28 @@ const struct command commands[] = {
 	 "\n"
 	 "    paxosctl settings set work_mem 64MB log_min_duration_statement=-1",
 	 run_settings_set},
-	{"settings reset", "NAME...", 1, WORDS_MAX, 0, COMPLETE_NOTHING,
+	{"settings reset", "NAME...", 1, WORDS_MAX, ONE(OPTION_FORCE), COMPLETE_NOTHING,
 	 "return settings to each node's own values", NULL, run_settings_reset},
 	{"rules", "", 0, 0, 0, COMPLETE_NOTHING, "list the login rules that all nodes share",
 	 "They are lines of pg_hba.conf. The first one that matches decides, and each node's\n"
 	 "own lines follow them.",
 	 run_rules},
-	{"rules add", "RULE [POSITION]", 1, 2, 0, COMPLETE_NOTHING, "add a login rule on all nodes",
+	{"rules add", "RULE [POSITION]", 1, 2, ONE(OPTION_FORCE), COMPLETE_NOTHING,
+	 "add a login rule on all nodes",
 	 "The rule goes after the other shared ones, unless a position is given. It is refused\n"
 	 "if it would lock out a node or the administrator.\n"
 	 "\n"
 	 "    paxosctl rules add 'hostssl shop app 10.1.0.0/16 scram-sha-256'",
 	 run_rules_add},
-	{"rules remove", "RULE | POSITION", 1, 1, 0, COMPLETE_NOTHING, "remove a login rule from all nodes", NULL,
-	 run_rules_remove},
-	{"rules set", "FILE", 1, 1, 0, COMPLETE_NOTHING, "replace all shared login rules with those of a file",
+	{"rules remove", "RULE | POSITION", 1, 1, ONE(OPTION_FORCE), COMPLETE_NOTHING,
+	 "remove a login rule from all nodes", NULL, run_rules_remove},
+	{"rules set", "FILE", 1, 1, ONE(OPTION_FORCE), COMPLETE_NOTHING,
+	 "replace all shared login rules with those of a file",
 	 "The file has the format of pg_hba.conf. \"-\" stands for standard input.", run_rules_set},
 	{"config-history", "", 0, 0, 0, COMPLETE_NOTHING,
 	 "list the last 100 changes of shared settings and rules", NULL, run_config_history},
-	{"config-restore", "VERSION", 1, 1, 0, COMPLETE_NOTHING, "return to an earlier version of both", NULL,
-	 run_config_restore},
+	{"config-restore", "VERSION", 1, 1, ONE(OPTION_FORCE), COMPLETE_NOTHING,
+	 "return to an earlier version of both", NULL, run_config_restore},
 	{"restart", "", 0, 0, ONE(OPTION_ALL), COMPLETE_NOTHING, "restart the nodes that need it, one at a time",
 	 "The primary or the leader comes last. In physical mode, another node takes over first,\n"
 	 "so only the connections to the node that is restarting end. --all restarts every\n"
@@ -244,7 +246,8 @@ const struct command commands[] = {
 	 "status is 0 if all nodes in --host that answer say \"healthy\", 1 if one does not,\n"
 	 "and 2 if none answers.",
 	 run_health},
-	{"ready", "[primary | standby]", 0, 1, 0, COMPLETE_NOTHING, "tell whether one node can serve clients",
+	{"ready", "[primary | standby]", 0, 1, ONE(OPTION_LISTEN), COMPLETE_NOTHING,
+	 "tell whether one node can serve clients",
 	 "Prints primary, standby or unready; in a cluster of keys, leader, follower or unready.\n"
 	 "The exit status is 0 if the node is ready and has the given role, 1 if not, and 2 if\n"
 	 "it does not answer. A leader counts as the primary. Any role that can log in will do.",
