@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "command.h"
+#include "ready.h"
 #include "request.h"
 #include "say.h"
 
-/* A cluster of keys has no primary, so its leader counts as that. */
-static bool has_role(const char *readiness, const char *wanted)
+bool readiness_has_role(const char *readiness, const char *wanted)
 {
 	bool is_first = strcmp(readiness, "primary") == 0 || strcmp(readiness, "leader") == 0;
 
@@ -23,6 +23,7 @@ enum exit_status run_ready(struct session *session, const struct arguments *argu
 	static const struct statement show = {.query = {.text = "SHOW paxoskv.readiness"},
 										  .in_transaction = true};
 	const char *wanted = arguments->count > 0 ? arguments->words[0] : NULL;
+	const char *address = arguments->option[OPTION_LISTEN];
 	struct connection connection;
 	enum exit_status status;
 	PGresult *row;
@@ -33,19 +34,22 @@ enum exit_status run_ready(struct session *session, const struct arguments *argu
 				 "HINT:  Specify a single host with --host.");
 		return EXIT_NOT_DONE;
 	}
-	if (wanted != NULL && strcmp(wanted, "primary") != 0 && strcmp(wanted, "standby") != 0)
+	if (wanted != NULL &&
+		(address != NULL || (strcmp(wanted, "primary") != 0 && strcmp(wanted, "standby") != 0)))
 	{
-		complain("usage: paxosctl ready [primary | standby]");
+		complain("usage: paxosctl ready [primary | standby | --listen [HOST:]PORT]");
 		return EXIT_NOT_DONE;
 	}
 	connection =
 		connection_duplicate(&session->connection, "-c paxoskv.relay=off -c paxoskv.standby_reads=off "
 												   "-c paxoskv.commit_timeout=500ms");
 	connection.accepts_plain_server = true;
+	if (address != NULL)
+		return serve_readiness(&connection, arguments);
 	if ((row = ask(&connection, &show, timeout_of(arguments), &status)) != NULL)
 	{
 		puts(PQgetvalue(row, 0, 0));
-		status = has_role(PQgetvalue(row, 0, 0), wanted) ? EXIT_DONE : EXIT_NOT_SO;
+		status = readiness_has_role(PQgetvalue(row, 0, 0), wanted) ? EXIT_DONE : EXIT_NOT_SO;
 	}
 	PQclear(row);
 	connection_leave(&connection, NULL);

@@ -1,5 +1,5 @@
 /*
- * server.c - "paxosctl ui": the console's HTTP server, and the checks that each request has to pass.
+ * server.c - "paxosctl ui": the console's HTTP requests, and the checks that each has to pass.
  *
  * Whoever can send a request acts as the user's role, so every path begins with a random token.  A cookie would not do, because
  * browsers send it to all ports of localhost.  Two more checks protect a user whose token has leaked to a web site: Host defeats
@@ -7,7 +7,6 @@
  */
 #include <arpa/inet.h>
 #include <errno.h>
-#include <microhttpd.h>
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,15 +15,14 @@
 
 #include "base/host_port.h"
 #include "command.h"
+#include "http.h"
 #include "request.h"
 #include "say.h"
 #include "ui.h"
 
 #define TOKEN_BYTES 16
-#define MAX_CLIENTS 64
 #define MAX_BODY (32 << 20) /* a value of 8 MB, with room for JSON's escapes */
-#define REQUEST_MS 10000    /* to send a request's headers; also ends an idle connection */
-#define BODY_MS 120000      /* to send its body or receive its answer, which needs the token */
+#define BODY_MS 120000      /* to send a request's body or receive its answer, which needs the token */
 
 static const struct page_file
 {
@@ -47,91 +45,19 @@ static const char *const security_headers[][2] = {
 	{"X-Content-Type-Options", "nosniff"},
 };
 
-/* An open HTTP connection. */
-struct client
-{
-	bool in_use;
-	int socket;
-	int64_t deadline_ms;
-};
-
 struct server
 {
 	struct ui ui;
-	char prefix[2 * TOKEN_BYTES + 2];   /* a slash and the token */
-	char host[256];                     /* as the printed address has it */
-	struct client clients[MAX_CLIENTS]; /* protected by ui.lock */
+	struct http_server http;
+	char prefix[2 * TOKEN_BYTES + 2]; /* a slash and the token */
 };
 
 struct body
 {
-	char *bytes;
 	size_t length;
 	size_t capacity;
+	char bytes[];
 };
-
-/* ---------------------------------------------------------------- deadlines */
-
-static int socket_of(struct MHD_Connection *http)
-{
-	return MHD_get_connection_info(http, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-}
-
-/* The library's own timeout starts over with every byte, so a slow client could hold its connection forever. */
-static void set_deadline(struct server *server, struct MHD_Connection *http, int64_t deadline_ms)
-{
-	struct client *client = MHD_get_connection_info(http, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
-
-	pthread_mutex_lock(&server->ui.lock);
-	if (client != NULL)
-		client->deadline_ms = deadline_ms;
-	pthread_mutex_unlock(&server->ui.lock);
-}
-
-static void on_connection(void *context, struct MHD_Connection *http, void **client,
-						  enum MHD_ConnectionNotificationCode code)
-{
-	struct server *server = context;
-
-	pthread_mutex_lock(&server->ui.lock);
-	if (code == MHD_CONNECTION_NOTIFY_CLOSED && *client != NULL)
-	{
-		close(((struct client *) *client)->socket);
-		((struct client *) *client)->in_use = false;
-	}
-	for (int i = 0; i < MAX_CLIENTS && code == MHD_CONNECTION_NOTIFY_STARTED && *client == NULL; i++)
-	{
-		if (server->clients[i].in_use)
-			continue;
-		/* A duplicate cannot come to mean another socket before this entry is released. */
-		server->clients[i] = (struct client){true, dup(socket_of(http)), now_ms() + REQUEST_MS};
-		*client = &server->clients[i];
-	}
-	pthread_mutex_unlock(&server->ui.lock);
-}
-
-static void close_late_clients(struct server *server)
-{
-	pthread_mutex_lock(&server->ui.lock);
-	for (int i = 0; i < MAX_CLIENTS; i++)
-	{
-		if (server->clients[i].in_use && now_ms() > server->clients[i].deadline_ms)
-			shutdown(server->clients[i].socket, SHUT_RDWR);
-	}
-	pthread_mutex_unlock(&server->ui.lock);
-}
-
-static void on_completed(void *context, struct MHD_Connection *http, void **request,
-						 enum MHD_RequestTerminationCode code)
-{
-	struct body *body = *request;
-
-	if (body != NULL)
-		free(body->bytes);
-	free(body);
-	*request = NULL;
-	set_deadline(context, http, now_ms() + REQUEST_MS);
-}
 
 /* ---------------------------------------------------------------- answers */
 
@@ -203,7 +129,7 @@ static json_t *call(struct server *server, struct MHD_Connection *http, const ch
 	if (strcmp(name, "api/state") == 0)
 		return monitor_state(&server->ui, json_integer_value(json_object_get(request, "seen")));
 	if (strcmp(name, "api/run") == 0)
-		return statement_run(&server->ui, request, socket_of(http));
+		return statement_run(&server->ui, request, http_socket(http));
 	if (strcmp(name, "api/cancel") != 0)
 		return NULL;
 	statement_cancel(&server->ui, json_integer_value(json_object_get(request, "id")));
@@ -219,9 +145,9 @@ static enum MHD_Result serve_call(struct server *server, struct MHD_Connection *
 
 	if (request == NULL)
 		return refuse(http, MHD_HTTP_BAD_REQUEST, "The text has a NUL character, or is not valid Unicode.\n");
-	set_deadline(server, http, NEVER);
+	http_set_deadline(&server->http, http, NEVER);
 	answer = call(server, http, name, request);
-	set_deadline(server, http, now_ms() + BODY_MS);
+	http_set_deadline(&server->http, http, now_ms() + BODY_MS);
 	json_decref(request);
 	if (answer == NULL)
 		return refuse(http, MHD_HTTP_BAD_REQUEST, "The request is malformed.\n");
@@ -244,7 +170,7 @@ static bool is_own_host(const struct server *server, const char *host)
 	char *name = copy_bytes(parsed.host, parsed.host_length);
 	struct in6_addr address;
 	bool own = inet_pton(parsed.kind == HOST_IPV6 ? AF_INET6 : AF_INET, name, &address) == 1 ||
-			   strcasecmp(name, "localhost") == 0 || strcasecmp(name, server->host) == 0;
+			   strcasecmp(name, "localhost") == 0 || strcasecmp(name, server->http.host) == 0;
 
 	free(name);
 	return own;
@@ -284,6 +210,7 @@ static enum MHD_Result admit(struct server *server, struct MHD_Connection *http,
 {
 	const char *forbidden = check_access(server, http, path);
 	const char *length = header(http, MHD_HTTP_HEADER_CONTENT_LENGTH);
+	unsigned long long capacity = length != NULL ? strtoull(length, NULL, 10) : 0;
 	struct body *body;
 
 	if (forbidden != NULL)
@@ -294,13 +221,12 @@ static enum MHD_Result admit(struct server *server, struct MHD_Connection *http,
 		return refuse(http, MHD_HTTP_METHOD_NOT_ALLOWED, "The console accepts only GET and POST.\n");
 	if (header(http, MHD_HTTP_HEADER_TRANSFER_ENCODING) != NULL)
 		return refuse(http, MHD_HTTP_LENGTH_REQUIRED, "The request needs a Content-Length.\n");
-	if (length != NULL && strtoull(length, NULL, 10) > MAX_BODY)
+	if (capacity > MAX_BODY)
 		return refuse(http, 413, "The request is larger than 32 MB.\n");
-	body = resize(NULL, sizeof *body);
-	*body = (struct body){.capacity = length != NULL ? strtoull(length, NULL, 10) : 0};
-	body->bytes = resize(NULL, body->capacity);
+	body = resize(NULL, sizeof *body + capacity);
+	*body = (struct body){.capacity = capacity};
 	*request = body;
-	set_deadline(server, http, now_ms() + BODY_MS);
+	http_set_deadline(&server->http, http, now_ms() + BODY_MS);
 	return MHD_YES;
 }
 
@@ -345,61 +271,12 @@ static bool make_token(struct server *server)
 	return true;
 }
 
-/* Takes "[HOST:]PORT" apart, into server->host and the result.  Returns NULL if it is invalid. */
-static const char *parse_address(struct server *server, const char *address)
-{
-	struct host_port parsed = host_port_parse(address);
-	const char *port = parsed.port != NULL ? parsed.port : address;
-
-	if (port_parse(port) == PORT_INVALID)
-	{
-		complain("invalid address \"%s\" in --listen\nHINT:  Specify a port, such as 8432, or HOST:PORT.",
-				 address);
-		return NULL;
-	}
-	if (parsed.port != NULL && parsed.host_length > 0)
-		snprintf(server->host, sizeof server->host, "%.*s", (int) parsed.host_length, parsed.host);
-	else
-		snprintf(server->host, sizeof server->host, "127.0.0.1");
-	return port;
-}
-
-/* Returns the listening socket, or -1 after reporting the error. */
-static int open_listener(struct server *server, const char *address)
-{
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-	const char *port = parse_address(server, address);
-	struct addrinfo *found;
-	int listener, failure;
-
-	if (port == NULL)
-		return -1;
-	failure = getaddrinfo(server->host, port, &hints, &found);
-	if (failure != 0)
-	{
-		complain("could not resolve \"%s\": %s", server->host, gai_strerror(failure));
-		return -1;
-	}
-	listener = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (listener < 0 || setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0 ||
-		bind(listener, found->ai_addr, found->ai_addrlen) != 0 || listen(listener, MAX_CLIENTS) != 0)
-	{
-		complain("could not listen on %s, port %s: %s\nHINT:  Choose another address with --listen.",
-				 server->host, port, strerror(errno));
-		if (listener >= 0)
-			close(listener);
-		listener = -1;
-	}
-	freeaddrinfo(found);
-	return listener;
-}
-
 static void print_address(struct server *server, int listener)
 {
 	struct sockaddr_storage address;
 	socklen_t length = sizeof address;
 	char host[NI_MAXHOST] = "", port[NI_MAXSERV] = "";
-	const char *shown = server->host;
+	const char *shown = server->http.host;
 
 	if (getsockname(listener, (struct sockaddr *) &address, &length) == 0)
 		getnameinfo((struct sockaddr *) &address, length, host, sizeof host, port, sizeof port,
@@ -417,25 +294,11 @@ static void print_address(struct server *server, int listener)
 
 static enum exit_status serve(struct server *server, const struct connection *given, int listener)
 {
-	struct MHD_Daemon *daemon;
-
 	json_object_seed(0); /* before there are threads */
 	interrupt_on_termination(true);
 	monitor_start(&server->ui, given);
-	daemon = MHD_start_daemon(MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC, 0,
-							  NULL, NULL, on_request, server, MHD_OPTION_LISTEN_SOCKET, listener,
-							  MHD_OPTION_CONNECTION_LIMIT, (unsigned int) MAX_CLIENTS,
-							  MHD_OPTION_NOTIFY_CONNECTION, on_connection, server,
-							  MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_END);
-	if (daemon == NULL)
-	{
-		complain("could not start the HTTP server: %s", strerror(errno));
-		exit(EXIT_NOT_DONE);
-	}
 	print_address(server, listener);
-	while (wait_until(-1, 0, now_ms() + 250) != WAKE_INTERRUPTED)
-		close_late_clients(server);
-	MHD_stop_daemon(daemon);
+	http_serve(&server->http, listener, on_request, server);
 	monitor_stop(&server->ui);
 	interrupt_on_termination(false);
 	interrupt_forget();
@@ -464,7 +327,7 @@ enum exit_status run_ui(struct session *session, const struct arguments *argumen
 	const struct statement probe = {.query = {.text = "SELECT"}};
 	const char *address = option_or(arguments, OPTION_LISTEN, "0");
 	struct server *server = require_memory(calloc(1, sizeof *server));
-	int listener = make_token(server) ? open_listener(server, address) : -1;
+	int listener = make_token(server) ? http_listen(&server->http, address) : -1;
 	enum exit_status status = EXIT_NOT_DONE;
 
 	/* Wrong options are better reported here than on the page.  This also prompts for the password, if one is needed. */
