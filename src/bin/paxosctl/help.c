@@ -3,7 +3,10 @@
  */
 #include <stdio.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
+#include "ask.h"
 #include "command.h"
 #include "say.h"
 
@@ -97,16 +100,77 @@ static void print_commands(const char *first)
 	}
 }
 
-static void print_summary(void)
+enum mode
+{
+	MODE_UNKNOWN,
+	MODE_KEYS,
+	MODE_PHYSICAL
+};
+
+#define MODE_MS 300
+#define N_COMMON 10
+
+static const struct
+{
+	const char *title;
+	const char *names[N_COMMON];
+} common_commands[] = {
+	[MODE_UNKNOWN] = {"Common commands",
+					  {"init", "join", "status", "health", "ui", "settings set", "restart",
+					   "transfer-primary", "get", "put"}},
+	[MODE_KEYS] = {"Common commands for keys",
+				   {"get", "put", "delete", "watch", "lock", "status", "health", "ui", "backup", "join"}},
+	[MODE_PHYSICAL] = {"Common commands in physical mode",
+					   {"status", "health", "transfer-primary", "ui", "members", "restart", "settings set",
+						"rules add", "join", "leave"}}};
+
+/* Asks in a child process that a timer ends, because libpq cannot limit the time for looking up a host name. */
+static enum mode find_mode(const struct connection *given)
+{
+	static const struct statement show = {.query = {.text = "SHOW paxoskv.physical"}, .in_transaction = true};
+	pid_t child = given->n_nodes > 0 ? fork() : -1; /* --help has no hosts */
+	int status;
+
+	if (child == 0)
+	{
+		struct connection connection = connection_duplicate(given, "");
+		PGresult *row;
+
+		ualarm(MODE_MS * 1000, 0);
+		connection.ask_password = false;
+		connection.accepts_plain_server = true;
+		set_quiet(true);
+		row = ask_silently(&connection, &show, MODE_MS);
+		connection_leave(&connection, NULL);
+		_exit(row == NULL                                ? MODE_UNKNOWN
+			  : strcmp(PQgetvalue(row, 0, 0), "on") == 0 ? MODE_PHYSICAL
+														 : MODE_KEYS);
+	}
+	if (child < 0 || waitpid(child, &status, 0) != child || !WIFEXITED(status) ||
+		WEXITSTATUS(status) > MODE_PHYSICAL)
+		return MODE_UNKNOWN;
+	return WEXITSTATUS(status);
+}
+
+static void print_common_commands(enum mode mode)
+{
+	printf("%s:\n", common_commands[mode].title);
+	for (int i = 0; i < N_COMMON; i++)
+		for (const struct command *command = commands; command < commands + n_commands; command++)
+			if (strcmp(command->name, common_commands[mode].names[i]) == 0)
+				printf("  %-17s %s\n", command->name, command->summary);
+}
+
+static void print_summary(enum mode mode)
 {
 	puts("paxosctl is the command-line client for paxoskv, which gives PostgreSQL\n"
 		 "automatic failover (physical mode) and a consistent key store.\n"
 		 "\n"
 		 "Usage:\n"
 		 "  paxosctl [OPTION]... COMMAND [ARGUMENT]...\n"
-		 "  paxosctl [OPTION]...                        start an interactive prompt\n"
-		 "\n"
-		 "Commands are described by \"paxosctl help COMMAND\".");
+		 "  paxosctl [OPTION]...                        start an interactive prompt\n");
+	print_common_commands(mode);
+	puts("\nCommands are described by \"paxosctl help COMMAND\". These are all of them:");
 	print_commands(NULL);
 
 	puts("\nGeneral options:");
@@ -127,7 +191,7 @@ enum exit_status run_help(struct session *session, const struct arguments *argum
 	}
 	if (command == NULL || command->summary == NULL)
 	{
-		print_summary();
+		print_summary(find_mode(&session->connection));
 		return EXIT_DONE;
 	}
 	print_usage(command);

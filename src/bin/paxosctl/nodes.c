@@ -200,14 +200,15 @@ static PGresult *add_members(struct session *session, const struct arguments *ar
 	static const char shard[] = "(SELECT name FROM paxoskv.stat_shard) AS shard,"
 								" (SELECT state FROM paxoskv.stat_shard) AS shard_state, ";
 	static const char of_keys[] =
-		"n.host, coalesce(s.role, CASE WHEN NOT n.connected THEN 'down' WHEN n.leader THEN 'leader'"
+		"n.host, coalesce(pg_catalog.replace(s.role, 'follower', coalesce(n.replica, 'follower')),"
+		" CASE WHEN NOT n.connected THEN 'down' WHEN n.leader THEN 'leader'"
 		" WHEN n.voter THEN 'follower' ELSE n.state END) AS role,"
 		" coalesce(s.applied_slot, n.applied_slot) AS applied_slot, coalesce(s.detail, n.trouble) AS detail, "
 		"s.*"
 		" FROM n";
 	static const char of_physical_mode[] =
 		"coalesce(p.sql_address, n.host) AS host,"
-		" coalesce(pg_catalog.replace(p.state, 'streaming', 'standby'), s.role) AS role,"
+		" coalesce(pg_catalog.replace(p.state, 'streaming', coalesce(n.replica, 'standby')), s.role) AS role,"
 		" pg_catalog.pg_size_pretty(p.lag_bytes) AS wal_lag, coalesce(s.detail, CASE WHEN NOT s.quorum"
 		" THEN 'This node cannot reach a quorum.' END, n.trouble, p.replay_error) AS detail"
 		" FROM n LEFT JOIN paxoskv.stat_physical AS p ON p.node_id" IS "n.node_id";
@@ -218,7 +219,8 @@ static PGresult *add_members(struct session *session, const struct arguments *ar
 	if (mode == NULL)
 		return own;
 	text = format_text(
-		"WITH n AS (SELECT *, pg_catalog.regexp_replace(address, ':[0-9]+$', '') AS host FROM paxoskv.nodes)"
+		"WITH n AS (SELECT *, pg_catalog.regexp_replace(address, ':[0-9]+$', '') AS host,"
+		" CASE WHEN state" IS "'replica' THEN state END AS replica FROM paxoskv.nodes)"
 		" SELECT coalesce(n.node_id, s.node_id) AS node_id, pg_catalog.max(s.cluster_id) OVER () AS "
 		"cluster_id,"
 		" CASE WHEN s.role IS NOT NULL THEN NULL WHEN pg_catalog.bool_or(s.quorum) OVER () THEN 1 ELSE 2 END "

@@ -152,7 +152,7 @@ my ($commands) = $help =~ /^Commands.*?\n(.*?)\nGeneral options/ms;
 my @commands = map { /^  (\S+(?: \S+)?)  / ? $1 : () } split /\n/, $commands;
 cmp_ok(scalar @commands, '>', 20, 'help lists the commands');
 like($help, qr/^Backups \(not for physical mode\):\n  backup .*\n  restore /m, '... in groups');
-my $for_physical_mode = $help =~ s/^.*\(not for physical mode\):\n(?:.+\n)+//mgr;
+my $for_physical_mode = $commands =~ s/^.*\(not for physical mode\):\n(?:.+\n)+//mgr;
 like($for_physical_mode, qr/^  transfer-primary /m, '... which offer the switchover for physical mode');
 unlike($for_physical_mode, qr/^  (?:transfer-leader|write-quorum|verify|resync|backup|restore|archive|shards|ranges) /m,
 	'... and nothing that it refuses');

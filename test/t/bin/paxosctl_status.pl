@@ -1,4 +1,5 @@
 # The tables of "paxosctl status" and "nodes" name hosts, dead nodes and pending restarts, for keys and in physical mode.
+# "paxosctl help" begins with the commands for the mode.
 
 use strict;
 use warnings;
@@ -36,6 +37,26 @@ sub shows_pending_restart
 	return;
 }
 
+# Help does not wait for a busy server, so it is repeated.
+sub help_begins_with
+{
+	my ($id, $title, $command, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $help;
+	my $read = sub { ($help = join '|', PaxosKV::Ctl->new($cluster, $id)->run('help')) =~ /^\Q$title\E:$/m };
+	eval { $cluster->wait_for($name, $read) };
+	return like($help, qr/\A0\|.*prompt\n\n\Q$title\E:\n(?=(?:  [^\n]+\n)*  $command  )(?:  [^\n]+\n){10}\nCommands .*\|\z/s, $name);
+}
+
+sub shows_replica
+{
+	my ($id, $expected) = @_;
+	$cluster->query(2, "SELECT paxos_alter_node($id, voter => false)");
+	comes_to_print([$_], 'status', 'role', $expected, "node $_ shows a replica as one") for 2, $id;
+	$cluster->query(2, "SELECT paxos_alter_node($id, voter => true)");
+	return;
+}
+
 subtest 'keys' => sub {
 	$cluster = PaxosKV::Cluster->new(nodes => 3);
 	$cluster->wait_until_formed;
@@ -44,7 +65,13 @@ subtest 'keys' => sub {
 	comes_to_print([3], 'status', 'node_id host role', $members, 'one host is enough to list all members');
 	comes_to_print([ 3, 1, 2 ], 'status', 'node_id quorum', '1|t 2|t 3|t', 'each host that answers describes itself, once');
 
+	shows_replica(3, 'follower leader replica');
 	shows_pending_restart();
+
+	help_begins_with(3, 'Common commands for keys', 'watch', 'help begins with ten commands for keys');
+	$cluster->pause(3);
+	help_begins_with(3, 'Common commands', 'init', '... and does not wait for a hung server');
+	$cluster->resume(3);
 
 	$cluster->query(1, 'CREATE ROLE narrow LOGIN; GRANT EXECUTE ON FUNCTION paxos_status() TO narrow');
 	like(join('|', PaxosKV::Ctl->new($cluster, 1)->run('status', '-U', 'narrow')), qr/^0\|.* 1 \| follower .*\(1 row\)\s*\|$/s,
@@ -54,6 +81,7 @@ subtest 'keys' => sub {
 	comes_to_print([ 1, 2, 3 ], 'status', 'node_id role', '1|down 2|leader 3|follower', 'a dead node has a row');
 	like(run('status'), qr/^2\|/, '... and the exit status is still 2');
 	like(run('status', $_), qr/^2\|(?!.*down)/s, "... but it has none with $_") for '--json', '--csv', '--no-align', '--tuples-only', '--long';
+	help_begins_with(1, 'Common commands', 'init', 'help needs no server');
 	$cluster->stop($_) for 2, 3;
 };
 
@@ -68,6 +96,8 @@ subtest 'physical mode' => sub {
 	my ($timeline) = $cluster->query(2, 'SELECT pg_walfile_name(pg_current_wal_lsn())') =~ /^(.{8})/;
 	comes_to_print([3], 'nodes', 'timeline', join(' ', (hex $timeline) x 3), 'nodes shows the timeline');
 	like(run('nodes', '--csv'), qr/^0\|node_id,address,voter,wal_state,is_successor,wal_lag_bytes,trouble\n/, '... but not to programs');
+	help_begins_with(3, 'Common commands in physical mode', 'transfer-primary', 'help begins with ten commands for physical mode');
+	shows_replica(3, 'standby primary replica');
 	shows_pending_restart();
 
 	$cluster->kill(1);
