@@ -149,7 +149,7 @@ jobs:
           SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
             s.node_id::text AS peer_id, v.state, (v.state = s.state)::int AS active
           FROM paxoskv.stat_physical AS s,
-            unnest('{streaming, witness, catching_up, waiting, cloning, foreign_data, lost_wal, down}'::text[]) AS v (state)
+            unnest('{streaming, witness, catching_up, waiting, delayed, cloning, foreign_data, lost_wal, down}'::text[]) AS v (state)
           WHERE s.state <> 'primary' AND NOT pg_is_in_recovery()
       - name: paxoskv_wal
         help: "see postgres_exporter.yaml"

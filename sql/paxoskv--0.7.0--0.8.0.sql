@@ -114,6 +114,25 @@ DROP FUNCTION paxoskv.read_old_stat_physical();
 REVOKE ALL ON FUNCTION paxoskv.read_stat_physical() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_stat_physical() TO pg_monitor;
 
+-- ---------------------------------------------------------------- pauses and forced transfers
+
+CREATE FUNCTION @extschema@.paxos_transfer_primary(node_id integer, force boolean)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_transfer_primary'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_set_failover(automatic boolean)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxos_set_failover'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_transfer_primary(integer, boolean) IS
+	'makes another node the primary, with force even if the current one is down or will not drain, and returns its term';
+COMMENT ON FUNCTION @extschema@.paxos_set_failover(boolean) IS 'pauses or resumes automatic failovers and handovers';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_transfer_primary(integer, boolean), @extschema@.paxos_set_failover(boolean) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION @extschema@.paxos_transfer_primary(integer, boolean), @extschema@.paxos_set_failover(boolean) TO paxoskv_admin;
+
 -- ---------------------------------------------------------------- other changes
 
 COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node is the primary of physical mode, and accepts writes';
@@ -128,7 +147,7 @@ COMMENT ON FUNCTION @extschema@.paxos_sync(text) IS
 COMMENT ON FUNCTION @extschema@.paxos_wait(bigint) IS
 	'waits until local reads on this node see the given revision, and returns the slot reached';
 COMMENT ON COLUMN paxoskv.stat_physical.state IS
-	'primary, streaming, witness, catching_up, waiting, cloning, foreign_data, lost_wal or down';
+	'primary, streaming, witness, catching_up, waiting, delayed, cloning, foreign_data, lost_wal or down';
 COMMENT ON COLUMN paxoskv.stat_physical.retained_bytes IS 'WAL that it may still need, which each node retains within its limit';
 
 CREATE OR REPLACE FUNCTION @extschema@.paxos_keep_history(

@@ -1121,6 +1121,22 @@ COMMENT ON FUNCTION @extschema@.paxos_transfer_primary(integer) IS 'makes anothe
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
 
+CREATE FUNCTION @extschema@.paxos_transfer_primary(node_id integer, force boolean)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_transfer_primary'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_set_failover(automatic boolean)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxos_set_failover'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_transfer_primary(integer, boolean) IS
+	'makes another node the primary, with force even if the current one is down or will not drain, and returns its term';
+COMMENT ON FUNCTION @extschema@.paxos_set_failover(boolean) IS 'pauses or resumes automatic failovers and handovers';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_transfer_primary(integer, boolean), @extschema@.paxos_set_failover(boolean) FROM PUBLIC;
+
 -- ---------------------------------------------------------------- what remains of the table engines of 0.7.0
 
 -- A snapshot or a backup can bring rows for this table, and they count in the state hash.
@@ -1493,7 +1509,7 @@ COMMENT ON FUNCTION paxoskv.read_stat_physical() IS 'the rows of paxoskv.stat_ph
 COMMENT ON VIEW paxoskv.stat_physical IS 'in physical mode, what each member does, as last reported to this node';
 COMMENT ON COLUMN paxoskv.stat_physical.node_id IS 'node ID of the member';
 COMMENT ON COLUMN paxoskv.stat_physical.state IS
-	'primary, streaming, witness, catching_up, waiting, cloning, foreign_data, lost_wal or down';
+	'primary, streaming, witness, catching_up, waiting, delayed, cloning, foreign_data, lost_wal or down';
 COMMENT ON COLUMN paxoskv.stat_physical.is_successor IS 'whether it could take over from the primary';
 COMMENT ON COLUMN paxoskv.stat_physical.lag_bytes IS 'WAL that it has not replayed; 0 while it is less than half a second behind';
 COMMENT ON COLUMN paxoskv.stat_physical.retained_bytes IS 'WAL that it may still need, which each node retains within its limit';
@@ -2228,7 +2244,7 @@ BEGIN
 				paxos_clear_all, paxos_log, paxos_trim, paxos_verify, paxos_resync, paxos_stat_reset, paxos_add_node,
 				paxos_remove_node, paxos_replace_node, paxos_move_node, paxos_set_nodes, paxos_alter_node,
 				paxos_set_write_quorum, paxos_transfer_leader, paxos_transfer_primary, paxos_remove_shard, paxos_split,
-				paxos_move_range, paxos_rebalance, paxos_keep_history}'),
+				paxos_move_range, paxos_rebalance, paxos_keep_history, paxos_set_failover}'),
 		('paxoskv_shard', 'paxoskv: serves the other shards, and can use all keys', '{}', '{shard_call}')
 		) AS roles (name, comment, parents, functions)
 	LOOP

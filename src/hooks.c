@@ -40,6 +40,7 @@
 #include "store/leases/lease.h"
 #include "store/planner/planner.h"
 #include "physical/relay/relay.h"
+#include "physical/session/builtins.h"
 #include "physical/session/effects.h"
 #include "physical/session/process_ids.h"
 #include "physical/session/session.h"
@@ -48,6 +49,7 @@
 #include "store/shards/request_id.h"
 #include "store/shards/route.h"
 #include "store/shards/serve.h"
+#include "store/shared/restart_drain.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
 #include "store/shared/vitals.h"
@@ -100,7 +102,10 @@ static void on_authentication(Port *port, int status)
 	if (next_authentication != NULL)
 		next_authentication(port, status);
 	if (status == STATUS_OK)
+	{
+		restart_drain_check_login(port->user_name);
 		shard_client_authenticated(port->application_name);
+	}
 	relay_after_authentication(port, status);
 }
 
@@ -163,6 +168,8 @@ static pg_noinline void start_parallel_plan(QueryDesc *query, int flags)
 
 static void on_executor_start(QueryDesc *query, int flags)
 {
+	if (statement_nesting == 0)
+		restart_drain_check_statement();
 	if (doomed_reason != NULL)
 		doomed_check_statement(NULL);
 	engines_check_plan(query->plannedstmt);
@@ -390,6 +397,8 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	UtilityCall call = {
 		{statement, text, context}, read_only_tree, parameters, environment, receiver, completion};
 
+	if (statement_nesting == 0)
+		restart_drain_check_statement();
 	if (doomed_reason != NULL)
 		doomed_check_statement(statement->utilityStmt);
 	engines_check_utility(statement->utilityStmt);
@@ -499,6 +508,8 @@ void hooks_install(void)
 	next_relation_stats = get_relation_stats_hook;
 	get_relation_stats_hook = on_relation_stats;
 	range_scan_register();
+	(void) builtin_replace("pg_get_publication_tables", protect_list_published);
+	protect_filter_pgoutput();
 
 	next_executor_start = ExecutorStart_hook ? ExecutorStart_hook : standard_ExecutorStart;
 	ExecutorStart_hook = on_executor_start;

@@ -343,11 +343,12 @@ static inline bool compat_in_transaction_block(void)
 #define PG_WAIT_BUFFERPIN PG_WAIT_BUFFER_PIN
 #endif
 
-/* Physical replication slots; for who includes replication/slot.h. */
+/* Replication slots; for who includes replication/slot.h. */
 #if PG_VERSION_NUM >= 170000
-#define compat_create_slot(name) ReplicationSlotCreate(name, false, RS_PERSISTENT, false, false, false)
+#define compat_create_slot(name, persistency)                                                                \
+	ReplicationSlotCreate(name, false, persistency, false, false, false)
 #else
-#define compat_create_slot(name) ReplicationSlotCreate(name, false, RS_PERSISTENT, false)
+#define compat_create_slot(name, persistency) ReplicationSlotCreate(name, false, persistency, false)
 #endif
 #if PG_VERSION_NUM >= 180000
 #define compat_acquire_slot(name) ReplicationSlotAcquire(name, true, false)
@@ -361,12 +362,13 @@ static inline bool compat_in_transaction_block(void)
 #endif
 
 #if PG_VERSION_NUM >= 170000
-#define compat_slot_is_failover_original(slot) ((slot)->data.failover && !(slot)->data.synced)
-#define compat_slot_is_synced(slot) ((slot)->data.synced)
+#define compat_slot_fails_over(slot) ((slot)->data.failover)
+#define compat_mark_slot_as_copy(data) ((data)->synced = true)
 #else
-#define compat_slot_is_failover_original(slot) false
-#define compat_slot_is_synced(slot) false
+#define compat_slot_fails_over(slot) false
+#define compat_mark_slot_as_copy(data) ((void) 0)
 #endif
+#define COMPAT_REPLAY_INVALIDATES_SLOTS (PG_VERSION_NUM >= 160000)
 
 /* What REINDEX DATABASE does; for who includes catalog/index.h. */
 #define COMPAT_REINDEXES_CATALOGS (PG_VERSION_NUM < 160000)

@@ -9,6 +9,7 @@
 #include "utils/guc.h"
 
 #include "physical/replay.h"
+#include "physical/slots.h"
 #include "health/checker.h"
 #include "health/evidence.h"
 #include "health/health.h"
@@ -173,6 +174,10 @@ static void check_member(Checker *checker)
 										  : "Start it, or repair the network.");
 	else if (trouble[0] != '\0')
 		report(checker, DEGRADED, psprintf("Node %u has a problem: %s.", node->id, trouble), SEE_STATUS);
+	else if (strcmp(node->status->state, "copying") == 0 && node->wal.state == MEMBER_DELAYED)
+		report(checker, DEGRADED,
+			   psprintf("Node %u cannot get its vote while it delays its replay.", node->id),
+			   "Reset recovery_min_apply_delay on that node, and reload its configuration.");
 	else if (strcmp(node->status->state, "copying") == 0 && !paxoskv_physical)
 		report(checker, DEGRADED, psprintf("Node %u is still copying the data.", node->id),
 			   "Wait for it; see paxoskv.snapshot_progress on that node.");
@@ -450,13 +455,19 @@ static const char *physical_obstacle(const NodeEvidence *node)
 const char *health_obstacle(uint32 node_id)
 {
 	NodeEvidence node = evidence_recall(node_id);
+	uint32 primary_id = primary_read_latest_view().primary_id;
 	const char *obstacle = physical_obstacle(&node);
 
 	if (obstacle != NULL)
 		return obstacle;
 	if ((node.vitals & CANNOT_SERVE) != 0)
 		return "It does not accept logins or writes.";
-	return (node.vitals & VITAL_READ_ONLY) != 0 ? "Its sessions are read-only by default." : NULL;
+	if (slots_differ(node_id, primary_id))
+		return LACKS_SLOTS;
+	/* A cluster that is read-only on purpose loses nothing by a switchover. */
+	return (node.vitals & ~evidence_recall(primary_id).vitals & VITAL_READ_ONLY) != 0
+			   ? "Its sessions are read-only by default."
+			   : NULL;
 }
 
 static void check_successor(Checker *checker)
@@ -531,6 +542,7 @@ static const struct
 } checks[] = {
 	{"service", check_service, ONCE, ALWAYS},
 	{"primary", check_primary, ONCE, WITH_TERM},
+	{"pause", check_pause, ONCE, WITH_TERM},
 	{"node", check_member, EACH_MEMBER, ALWAYS},
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"standby", check_standby, EACH_LIVE_MEMBER, WITH_TERM},
@@ -541,7 +553,8 @@ static const struct
 	{"witness", check_witness_disk, EACH_LIVE_MEMBER, WITH_TERM},
 	{"witness", check_layout, ONCE, WITH_TERM},
 	{"retained_wal", check_retained_wal, EACH_MEMBER, WITH_TERM},
-	{"slots", check_slots, EACH_LIVE_MEMBER, WITH_TERM},
+	{"slots", check_shared_slots, EACH_LIVE_DATA_NODE, WITH_TERM},
+	{"slots", check_idle_slots, EACH_LIVE_MEMBER, WITH_TERM},
 	{"release", check_release, EACH_LIVE_DATA_NODE, WITH_TERM},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},

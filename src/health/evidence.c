@@ -77,6 +77,7 @@ static NodeEvidence read_answer(uint32 node_id, uint64 asked, uint64 *log_end)
 	LWLockRelease(paxos_shared->status_lock);
 	(void) to_ascii(node.details.replay_error);
 	(void) to_ascii(node.details.idle_slot);
+	(void) to_ascii(node.details.missing_slot);
 	(void) to_ascii(node.details.configuration.problem);
 	return node;
 }

@@ -110,6 +110,7 @@ static void put_member(FunctionCallInfo fcinfo, uint32 node_id)
 										 [MEMBER_WITNESS] = "witness",
 										 [MEMBER_CATCHING_UP] = "catching_up",
 										 [MEMBER_WAITING] = "waiting",
+										 [MEMBER_DELAYED] = "delayed",
 										 [MEMBER_CLONING] = "cloning",
 										 [MEMBER_FOREIGN_DATA] = "foreign_data",
 										 [MEMBER_LOST_WAL] = "lost_wal"};

@@ -7,7 +7,9 @@
 #include "access/twophase.h"
 #include "utils/builtins.h"
 
+#include "physical/board.h"
 #include "physical/replay.h"
+#include "physical/slots.h"
 #include "health/physical_checks.h"
 
 #define RELIEVE_WITNESS                                                                                      \
@@ -39,7 +41,7 @@ void check_standby(Checker *checker)
 		state != MEMBER_CLONING && state != MEMBER_FOREIGN_DATA ? node->details.replay_error : "";
 
 	if (node->id == checker->evidence->view.primary_id || state == MEMBER_PRIMARY ||
-		state == MEMBER_WITNESS || node->wal.is_out_of_room ||
+		state == MEMBER_WITNESS || state == MEMBER_DELAYED || node->wal.is_out_of_room ||
 		(state == MEMBER_WAITING && is_failing_over(checker->evidence)))
 		return;
 	if (state != MEMBER_STREAMING)
@@ -85,6 +87,15 @@ const char *health_describe_backlog(uint32 node_id)
 	return details.stall_ms > 0
 			   ? psprintf("which has not advanced for %u s", (unsigned int) (details.stall_ms / 1000))
 			   : psprintf("which needs about %.1f s", (double) details.backlog_ms / 1000);
+}
+
+/* U55 */
+void check_pause(Checker *checker)
+{
+	if (physical_read_control()->is_paused)
+		report(checker, DEGRADED, "Automatic failover is paused.",
+			   "Run \"paxosctl resume\" when the maintenance is over. Until then, only \"paxosctl "
+			   "transfer-primary --force\" replaces a primary that is down.");
 }
 
 /* U37 */
@@ -224,8 +235,28 @@ void check_retained_wal(Checker *checker)
 				 "max_slot_wal_keep_size.");
 }
 
-/* A former primary keeps its slots although their consumers have moved on, and so does one whose standbys have become members. */
-void check_slots(Checker *checker)
+/* U54: a node that does not stream has a finding of its own. */
+void check_shared_slots(Checker *checker)
+{
+	const NodeEvidence *node = checker->node;
+	const char *slot = node->details.missing_slot;
+
+	if (node->wal.state == MEMBER_PRIMARY && slot[0] != '\0')
+		report(checker, DEGRADED,
+			   psprintf("Node %u could not create the replication slot \"%s\".", node->id, slot),
+			   "Remove the cause that its server log names.");
+	else if (node->wal.state == MEMBER_STREAMING && node->wal.votes &&
+			 slots_differ(node->id, checker->evidence->view.primary_id))
+		report(checker, DEGRADED,
+			   psprintf("Node %u has no usable copy of %s, which a failover to that node would lose.",
+						node->id,
+						slot[0] != '\0' ? psprintf("the replication slot \"%s\"", slot)
+										: "one of the primary's replication slots"),
+			   "A new slot is copied within seconds. If this persists, see that node's server log.");
+}
+
+/* A former primary keeps its other slots although their consumers have moved on, and so does one whose standbys have become members. */
+void check_idle_slots(Checker *checker)
 {
 	const char *slot = checker->node->details.idle_slot;
 

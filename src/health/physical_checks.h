@@ -10,12 +10,14 @@
 
 extern void check_standby(Checker *checker);
 extern void check_copy(Checker *checker);
+extern void check_pause(Checker *checker);
 extern void check_failover_time(Checker *checker);
 extern void check_archiving(Checker *checker);
 extern void check_witness_disk(Checker *checker);
 extern void check_layout(Checker *checker);
 extern void check_retained_wal(Checker *checker);
-extern void check_slots(Checker *checker);
+extern void check_shared_slots(Checker *checker);
+extern void check_idle_slots(Checker *checker);
 extern void check_release(Checker *checker);
 
 /* Returns a relative clause about that node's replay. */

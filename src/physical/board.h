@@ -21,12 +21,14 @@
  *	 wal_transfer.c		carries that WAL between the consensus workers
  *	 wal_writer.c		writes stored and fetched WAL into segment files
  *	 replay.c			clears the way for replay, and estimates and limits its backlog
+ *	 apply_delay.c		lets a replica delay its replay
  *	 senders.c			admits other nodes on the primary, and counts their acknowledgments
  *	 reserve.c			keeps WAL senders and a replication slot available for the members
  *	 replay_locks.c		makes room for replay in a standby's lock table
  *	 timelines.c		timeline history files, and promotion
  *	 archiving.c		keeps the WAL archive complete across changes of the primary
- *	 decoding.c			lets consumers of logical decoding continue after a failover
+ *	 slots.c			tells which nodes have the shared replication slots, and keeps slots from resuming with a gap
+ *	 slot_copies.c		copies those slots from the primary
  *	 outsiders.c		keeps WAL that a failover can lose from all but the voters
  *	 archive_gate.c		does the same for the archive
  *	 commit.c			commits that only a quorum can end, and tickets in the WAL
@@ -197,6 +199,7 @@ typedef struct PhysicalBoard
 
 	/* Written by the startup process. */
 	pg_atomic_uint32 replay_procno; /* NO_PROC until replay has begun */
+	pg_atomic_uint32 are_slots_hidden;
 
 	/* Written by the WAL keeper. */
 	pg_atomic_uint64 keep_lsn;     /* the redo position of the last checkpoint */
@@ -206,6 +209,8 @@ typedef struct PhysicalBoard
 	pg_atomic_uint32 refuses_writes;
 	pg_atomic_uint32 commit_delay_ms;
 	pg_atomic_uint32 is_stopping;
+	pg_atomic_uint32 apply_delay_ms;
+	pg_atomic_uint32 is_delayed;
 
 	/* Written by the consensus worker. */
 	pg_atomic_uint64 preference_slot; /* the last one that has set a preference */

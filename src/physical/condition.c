@@ -12,7 +12,6 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/postmaster.h"
-#include "replication/slot.h"
 #include "storage/fd.h"
 #include "utils/varlena.h"
 
@@ -23,6 +22,7 @@
 #include "physical/condition.h"
 #include "physical/disk_space.h"
 #include "physical/replay.h"
+#include "physical/slots.h"
 #include "physical/unreadable.h"
 #include "physical/term/term.h"
 #include "store/shared/clock.h"
@@ -149,26 +149,26 @@ static bool archiving_fails(void)
 	return fails;
 }
 
-/* This worker holds the node's own slot, so that is active.  A synchronized copy follows its original, but keeps that mark after a promotion. */
-static void find_idle_slot(void)
+/* This worker holds the node's own slot, so that is active.  A copy follows its original. */
+static void measure_slots(void)
 {
 	XLogRecPtr end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetFlushRecPtr(NULL);
-	NameData name = {{0}};
+	const char *idle = "";
+	ListCell *cell;
 
-	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
-	for (int i = 0; i < max_replication_slots; i++)
+	foreach (cell, slots_list())
 	{
-		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+		const ReplicationSlot *slot = lfirst(cell);
 		XLogRecPtr kept = slot->data.restart_lsn;
 
-		if (slot->in_use && slot->active_pid == 0 && !(RecoveryInProgress() && compat_slot_is_synced(slot)) &&
+		if (slot->active_pid == 0 && !(RecoveryInProgress() && slots_is_shared(slot)) &&
 			!compat_slot_is_invalid(slot) && kept != InvalidXLogRecPtr &&
 			kept + (uint64) max_wal_size_mb * 1024 * 1024 < end)
-			name = slot->data.name;
+			idle = NameStr(slot->data.name);
 	}
-	LWLockRelease(ReplicationSlotControlLock);
+	pg_atomic_write_u64(&paxos_shared->state.vitals.slots, slots_digest());
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
-	strlcpy(paxos_shared->state.vitals.idle_slot, NameStr(name), NAMEDATALEN);
+	strlcpy(paxos_shared->state.vitals.idle_slot, idle, NAMEDATALEN);
 	LWLockRelease(paxos_shared->status_lock);
 }
 
@@ -195,7 +195,8 @@ void condition_measure(void)
 
 	if (RecoveryInProgress())
 	{
-		vitals |= measure_standby(&lag_ms) | (replay_is_held() ? VITAL_REPLAY_BLOCKED : 0);
+		vitals |= measure_standby(&lag_ms) | (replay_is_held() ? VITAL_REPLAY_BLOCKED : 0) |
+				  (replay_is_delayed() ? VITAL_DELAYS : 0);
 		vitals_measure();
 	}
 	else if (archiving_fails())
@@ -205,7 +206,7 @@ void condition_measure(void)
 		vitals |= VITAL_REFUSES_WRITES;
 	if (unreadable_prevents_clones())
 		vitals |= VITAL_HAS_UNREADABLE_FILE;
-	find_idle_slot();
+	measure_slots();
 	pg_atomic_write_u32(&board->physical, vitals);
 	pg_atomic_write_u64(&board->replay_lag_ms, lag_ms);
 	pg_atomic_write_u64(&board->term_keeper_ms, clock_ms());
@@ -224,6 +225,8 @@ static MemberState state_of(const struct control *control, int place, uint32 vit
 		return MEMBER_PRIMARY;
 	if ((vitals & VITAL_CLONES) != 0)
 		return MEMBER_CLONING;
+	if ((vitals & VITAL_DELAYS) != 0)
+		return MEMBER_DELAYED;
 	if ((vitals & VITAL_STREAMS) != 0 && control->primary_id != 0 &&
 		!control_has_flag(control, place, REPORT_IS_CUT_OFF))
 		return (vitals & VITAL_CATCHES_UP) != 0 ? MEMBER_CATCHING_UP

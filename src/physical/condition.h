@@ -15,6 +15,7 @@ typedef enum MemberState
 	MEMBER_WITNESS, /* the same, for a witness */
 	MEMBER_CATCHING_UP,
 	MEMBER_WAITING, /* it does not stream, for none of the following reasons */
+	MEMBER_DELAYED,
 	MEMBER_CLONING, /* from here on, its WAL is no part of the primary's */
 	MEMBER_FOREIGN_DATA,
 	MEMBER_LOST_WAL

@@ -1,5 +1,5 @@
 /*
- * copy_checker.c - the background worker that compares this node's data with that of the others.
+ * copy_checker.c - the background worker that compares this node's data with that of the others, and copies the shared slots.
  *
  * A standby compares itself with the primary, and the primary with each standby.  This is a process of its own, because a server with many
  * files needs seconds for that.  comparison.c finds the differences, and the steward draws the consequences.
@@ -8,11 +8,14 @@
 
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
+#include "storage/proc.h"
 
+#include "physical/apply_delay.h"
 #include "physical/board.h"
 #include "physical/comparison.h"
 #include "physical/copy_verdict.h"
 #include "physical/initial_sizes.h"
+#include "physical/slots.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
@@ -35,6 +38,15 @@ typedef struct CopyChecker
 	uint64 stored_ms; /* when a node first stored this one's WAL, or 0 */
 } CopyChecker;
 
+/* A comparison waits for the other node's replay, which a replica may delay (U57). */
+static bool can_catch_up(const struct control *control, uint32 node_id)
+{
+	int place = control_place(control, node_id);
+
+	return place >= 0 && (((control->voters.places | control->next_voters.places) >> place & 1) != 0 ||
+						  control_has_flag(control, place, REPORT_IS_READY));
+}
+
 /* Returns the IDs of the nodes whose WAL is certain to be of this node's history. */
 static List *find_peers(const struct control *control)
 {
@@ -55,7 +67,7 @@ static List *find_peers(const struct control *control)
 	senders = physical_board->senders;
 	SpinLockRelease(&physical_board->senders.mutex);
 	for (int i = 0; i < PAXOS_MAX_MEMBERS && senders.term == control->term; i++)
-		if (senders.senders[i].node_id != 0 && !senders.senders[i].is_stored)
+		if (!senders.senders[i].is_stored && can_catch_up(control, senders.senders[i].node_id))
 			peers = lappend_oid(peers, senders.senders[i].node_id);
 	return peers;
 }
@@ -129,9 +141,9 @@ static long take_turn(void *state, bool has_new_settings)
 	List *peers;
 
 	copy_reread_verdict();
-	if ((peers = copy_is_incomplete() ? NIL : find_peers(control)) == NIL)
+	if ((peers = copy_is_incomplete() ? NIL : find_peers(control)) == NIL || apply_delay_is_in_effect())
 	{
-		if (paxoskv_witness || has_waited_for_standby(checker))
+		if (paxoskv_witness || apply_delay_is_in_effect() || has_waited_for_standby(checker))
 			copy_note_checked();
 		if (is_wanted)
 			copy_end_wait(0);
@@ -139,6 +151,7 @@ static long take_turn(void *state, bool has_new_settings)
 	else if (clock_ms() >= checker->due_ms || control->term != checker->term ||
 			 (is_wanted && checker->n_failures == 0))
 		check(checker, control, peers);
+	slot_copies_maintain(control, list_member_oid(peers, control->primary_id));
 	return copy_is_unchecked() && control->voters.size > 1 ? BUSY_TURN_MS : TURN_MS;
 }
 
@@ -147,5 +160,7 @@ void paxoskv_copy_checker_main(Datum argument)
 	static CopyChecker checker;
 
 	worker_start(NULL);
+	/* See paxoskv_wal_keeper_main(). */
+	InitProcessPhase2();
 	worker_loop(take_turn, &checker);
 }

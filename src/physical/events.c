@@ -8,6 +8,7 @@
 #include "storage/ipc.h"
 
 #include "base/role_names.h"
+#include "physical/apply_delay.h"
 #include "physical/archive_gate.h"
 #include "physical/archiving.h"
 #include "physical/board.h"
@@ -25,6 +26,7 @@
 #include "physical/replay.h"
 #include "physical/reserve.h"
 #include "physical/senders.h"
+#include "physical/slots.h"
 #include "physical/statements.h"
 #include "physical/session/effects.h"
 #include "physical/session/process_ids.h"
@@ -57,10 +59,12 @@ void physical_start_server(void)
 	postmaster_start();
 	receiver_install();
 	replay_install();
+	apply_delay_install();
 	archiving_install();
 	archive_gate_install();
 	redo_install(REDO_ON_NODE);
 	data_files_guard_prepared();
+	slots_install();
 	physical_watch_builtins();
 	outsiders_wrap_builtins();
 	process_ids_install();
@@ -81,6 +85,8 @@ void physical_attach_shmem(void)
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
 	physical_board_attach();
 	copy_verdict_attach();
+	apply_delay_attach();
+	slots_attach();
 	reserve_attach();
 	postmaster_start_as_standby();
 	LWLockRelease(AddinShmemInitLock);

@@ -39,6 +39,7 @@
 #include "physical/rejoin.h"
 #include "physical/repository.h"
 #include "physical/reserve.h"
+#include "physical/slots.h"
 #include "physical/tablespaces.h"
 #include "physical/timelines.h"
 #include "physical/tunnel.h"
@@ -345,16 +346,6 @@ bool postmaster_has_stale_settings(void)
 		   (!EnableHotStandby && n_lives > 1);
 }
 
-static const char *describe_primary(void)
-{
-	StringInfo text = makeStringInfo();
-
-	appendStringInfoString(text, "application_name='managed by paxoskv' dbname=");
-	for (const char *at = paxoskv_database; *at != '\0'; at++)
-		appendStringInfo(text, isalnum((unsigned char) *at) || IS_HIGHBIT_SET(*at) ? "%c" : "\\%c", *at);
-	return text->data;
-}
-
 /* U6, U9: neither a configuration file nor ALTER SYSTEM can change these. */
 static void override_settings(void)
 {
@@ -364,15 +355,16 @@ static void override_settings(void)
 		/* An application name is too short to match this one.  The members' senders each get another value (senders.c). */
 		{"synchronous_standby_names",
 		 "ANY 1 (\"managed by paxoskv, which counts only the voting members of its cluster\")"},
-		/* Only the synchronization of failover slots looks at this, and at the database in primary_conninfo. */
-		{"primary_slot_name", SLOT_NAME},
+		{"primary_slot_name", ""},
+		/* The members use no slots, so the consumers would wait forever.  They wait for a majority instead (U30). */
+		{"synchronized_standby_slots", ""},
+		{"primary_conninfo", "application_name='managed by paxoskv'"},
 		{"wal_receiver_create_temp_slot", "off"},
 		{"wal_receiver_status_interval", "1s"},
 		{"wal_retrieve_retry_interval", "100ms"},
 		{"restore_command", ""},
 		{"promote_trigger_file", ""},
 		{"recovery_target_timeline", "latest"},
-		{"recovery_min_apply_delay", "0"},
 		{"hot_standby", "on"},
 		{"fsync", "on"},
 		{"full_page_writes", "on"},
@@ -387,7 +379,6 @@ static void override_settings(void)
 			override(targets[i], "");
 	for (size_t i = 0; i < lengthof(settings); i++)
 		override(settings[i][0], settings[i][1]);
-	override("primary_conninfo", describe_primary());
 	if (wal_level < WAL_LEVEL_REPLICA)
 		override("wal_level", "replica");
 	(void) raise_to("max_replication_slots", max_replication_slots,
@@ -504,6 +495,7 @@ void postmaster_start(void)
 		ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot run in single-user mode while paxoskv.physical is on"),
 						errdetail("The server would write WAL that its cluster does not know of.")));
+	(void) slots_unhide();
 	open_node_file();
 	restart_save_command_line();
 	if (getenv(RESTARTED) != NULL && sscanf(getenv(RESTARTED), "%d %d %ld", &failures.count,

@@ -26,12 +26,12 @@
 #include "base/physical_files.h"
 #include "pg_compat.h"
 #include "physical/board.h"
-#include "physical/decoding.h"
 #include "physical/fetch.h"
 #include "physical/node_file.h"
 #include "physical/receiver.h"
 #include "physical/repository.h"
 #include "physical/senders.h"
+#include "physical/slots.h"
 #include "physical/stored_wal.h"
 #include "physical/timelines.h"
 #include "physical/term/term.h"
@@ -500,8 +500,7 @@ static void send_message(WalReceiverConn *unused, const char *bytes, int length)
 	memcpy(message + 1, &header, sizeof(header));
 	memcpy(message + HEADER_BYTES, bytes, length);
 	if (bytes[0] == FEEDBACK)
-		decoding_divert_feedback(message + HEADER_BYTES + CATALOG_XMIN_OFFSET,
-								 connection.control->primary_id);
+		slots_divert_feedback(message + HEADER_BYTES + CATALOG_XMIN_OFFSET, connection.control->primary_id);
 	if (bytes[0] == STATUS_UPDATE)
 	{
 		XLogRecPtr flushed = get_lsn(bytes + FLUSHED_OFFSET);
@@ -599,7 +598,6 @@ void receiver_install(void)
 
 	load_file("libpqwalreceiver", false);
 	functions = *WalReceiverFunctions;
-	decoding_wrap_slot_sync(&functions);
 	next_connect = functions.walrcv_connect;
 	functions.walrcv_connect = connect_to_primary;
 	WalReceiverFunctions = &functions;

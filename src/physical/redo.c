@@ -1,5 +1,5 @@
 /*
- * redo.c - the table of all wrappers around PostgreSQL's redo functions.  No other file changes RmgrTable.
+ * redo.c - the table of all wrappers around PostgreSQL's redo functions.
  */
 #include "postgres.h"
 

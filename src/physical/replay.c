@@ -22,6 +22,7 @@
 #include "utils/wait_event.h"
 
 #include "pg_compat.h"
+#include "physical/apply_delay.h"
 #include "physical/board.h"
 #include "physical/node_file.h"
 #include "physical/postmaster.h"
@@ -45,6 +46,8 @@
 #define SAMPLE_BYTES_MIN (128 * 1024)
 /* Delaying commits cannot help a replay that has stood still for this long. */
 #define STALL_MS 2000
+/* See replay_is_delayed(). */
+#define DELAY_MEMORY_MS 10000
 /* At the limit, a transaction with that much WAL is delayed by the maximum. */
 #define COMMIT_DELAY_MAX_MS 1000
 #define FULL_DELAY_BYTES UINT64CONST(65536)
@@ -98,6 +101,16 @@ bool replay_awaits_snapshot(void)
 bool replay_is_held(void)
 {
 	return is_conflict(wait_event()) || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
+}
+
+/* Replay also works between two delays. */
+bool replay_is_delayed(void)
+{
+	static uint64 waited_ms = 0;
+
+	if (wait_event() == WAIT_EVENT_RECOVERY_APPLY_DELAY)
+		waited_ms = clock_ms();
+	return apply_delay_is_in_effect() && waited_ms != 0 && clock_ms() < waited_ms + DELAY_MEMORY_MS;
 }
 
 bool replay_awaits_stream(void)

@@ -19,6 +19,8 @@ extern bool replay_is_held(void);
 extern bool replay_awaits_snapshot(void);
 /* Whether replay is waiting for more WAL from the receiver. */
 extern bool replay_awaits_stream(void);
+/* For the WAL keeper: whether "recovery_min_apply_delay" is what keeps replay behind. */
+extern bool replay_is_delayed(void);
 
 /* For the WAL keeper, at every turn: estimates this node's backlog, and keeps the voters' backlogs within their limit. */
 extern void replay_watch(void);

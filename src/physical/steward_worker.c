@@ -22,6 +22,7 @@
 
 #include "libs/command/version.h"
 #include "physical/access.h"
+#include "physical/apply_delay.h"
 #include "physical/archiving.h"
 #include "physical/board.h"
 #include "physical/copy_verdict.h"
@@ -35,6 +36,7 @@
 #include "physical/rejoin.h"
 #include "physical/replay.h"
 #include "physical/senders.h"
+#include "physical/slots.h"
 #include "physical/switchover.h"
 #include "physical/timelines.h"
 #include "physical/tunnel.h"
@@ -248,6 +250,9 @@ static void gather_facts(StewardWorker *worker, const struct control *control)
 		.is_in_recovery = RecoveryInProgress(),
 		.keep_lsn = pg_atomic_read_u64(&physical_board->keep_lsn)};
 	facts->is_unfit |= facts->is_incomplete;
+	/* U54: in an election, this only lets the others go first. */
+	if (control->primary_id == 0 && facts->is_in_recovery && control->transfer.successor != facts->node_id)
+		facts->is_unfit |= slots_are_fewer(control, facts->live & control->next_voters.places);
 	if (pg_atomic_read_u32(&physical_board->is_out_of_room) != 0)
 		facts->flags |= REPORT_IS_OUT_OF_ROOM;
 	facts->inaccessible = access_inaccessible_places(control, facts->live);
@@ -285,9 +290,10 @@ pg_noreturn static void restart(int signal_number, const char *reason)
 	postmaster_restart(signal_number);
 }
 
+/* U57: nobody waits for a delayed replica, whose replay may have been paused in order to rescue data. */
 static void clear_way(void)
 {
-	if (!replay_clear_way(true))
+	if (pg_atomic_read_u32(&physical_board->apply_delay_ms) == 0 && !replay_clear_way(true))
 		restart(SIGQUIT, "because a process that cannot be terminated is blocking its replay");
 }
 
@@ -361,6 +367,7 @@ static void promote(const struct steward *steward, const struct control *control
 	primary_set_trouble("");
 	pg_atomic_write_u64(&primary_board->claimed_term, steward->term);
 	timelines_skip_to(steward->stock.replayed.timeline, (TimeLineID) steward->term);
+	slots_load_hidden();
 	archiving_take_over(control);
 	timelines_promote();
 }
@@ -461,6 +468,7 @@ static void release_receiver(StewardWorker *worker, enum steward_action action)
 	const struct steward *steward = &worker->steward;
 
 	enter_term(worker, ROLE_STANDBY);
+	slots_drop_unprotected();
 	worker->stuck_ms = 0;
 	receiver_permit((Permit){.term = steward->term,
 							 .action = action,
@@ -546,6 +554,11 @@ static void publish_term(const StewardWorker *worker, uint64 heard_ms)
 					 .alive = control->renewal_slot,
 					 .timeout_ms = control->renewal.timeout_ms};
 
+	/* U57: a delayed replica can follow a primary only once it has replayed all that it has. */
+	if (apply_delay_is_in_effect() && control->is_established &&
+		GetSystemIdentifier() == control->system_id &&
+		(worker->facts.position.timeline == control->term || worker->facts.position.lsn <= control->fork.lsn))
+		pg_atomic_write_u32(&physical_board->may_read, 1);
 	if (primary < 0 || !has_joined)
 		return;
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, Max(worker->steward.renewal_ms, heard_ms));

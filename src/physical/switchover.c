@@ -1,5 +1,5 @@
 /*
- * switchover.c - chooses a successor, drains the primary's sessions for it, and implements paxos_transfer_primary().
+ * switchover.c - chooses a successor, drains the primary's sessions for it, and implements paxos_transfer_primary() and paxos_set_failover().
  */
 #include "postgres.h"
 
@@ -21,14 +21,17 @@
 
 #include "physical/access.h"
 #include "physical/board.h"
+#include "physical/slots.h"
 #include "physical/switchover.h"
 #include "physical/tunnel.h"
 #include "libs/command/preference.h"
+#include "libs/command/version.h"
 #include "physical/term/drain.h"
 #include "physical/term/term.h"
 #include "store/client/errors.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
+#include "store/features/features.h"
 #include "store/shared/clock.h"
 #include "store/shared/injection.h"
 #include "store/shared/settings.h"
@@ -39,13 +42,22 @@
 /* In units of paxoskv.commit_timeout: how long a transfer waits for open transactions, and for its successor. */
 #define TRANSFER_TIMEOUTS 3
 #define POLL_MS 5
+#define FORCE_HINT "To take over all the same, run \"paxosctl transfer-primary --force %u\"."
 /* The shutdown checkpoint has to write the pages that were changed since the last checkpoint began, at most this long ago. */
 #define RECENT_CHECKPOINT_MS 1000
+/* U56: how long a forced transfer waits for open transactions. */
+#define FORCED_DRAIN_MS 1000
 
 /* ---------------------------------------------------------------- successors */
 
-/* Returns why that node could not take over at once, or NULL. */
-static const char *find_obstacle(const struct control *control, uint32 live, uint32 node_id)
+static bool primary_answers(const struct control *control, uint32 live)
+{
+	return (control_bit_of(control, control->primary_id) & live) != 0;
+}
+
+/* Returns why that node could not take over at once, or NULL.  An emergency is worth the loss of a replication slot. */
+static const char *find_obstacle(const struct control *control, uint32 live, uint32 node_id,
+								 enum transfer_cause cause)
 {
 	int place = control_place(control, node_id);
 
@@ -62,8 +74,13 @@ static const char *find_obstacle(const struct control *control, uint32 live, uin
 		return NULL;
 	if (term_node_is_unwanted(node_id))
 		return "It is leaving the cluster or becoming a replica.";
+	/* U50: in the election, the node fetches any WAL that it lacks. */
+	if (!primary_answers(control, live))
+		return cause == CAUSE_FORCE ? NULL : "The cluster has no primary, or the primary does not answer.";
 	if (!control_has_flag(control, place, REPORT_IS_READY))
 		return "It has not caught up with the primary.";
+	if (cause != CAUSE_FORCE && cause != CAUSE_LEAVING && slots_differ(node_id, control->primary_id))
+		return LACKS_SLOTS;
 	return access_obstacle(control, live, node_id);
 }
 
@@ -109,29 +126,44 @@ static bool has_proven_stable(const struct steward_facts *facts, uint32 node_id)
 	return life != 0 && facts->now_ms >= since_ms + wait_ms;
 }
 
-struct control_transfer switchover_find_relief(const struct steward_facts *facts)
+static uint32 find_best_successor(const struct steward_facts *facts, enum transfer_cause cause)
 {
 	const struct control *control = facts->control;
-	/* The end of an override is folded before the new preference is applied, and the old ones must not count meanwhile. */
-	bool heeds_preferences = !control->is_pinned && pg_atomic_read_u64(&paxos_shared->applied_slot) >=
-														pg_atomic_read_u64(&physical_board->preference_slot);
 	uint32 best = 0;
 
 	for (uint32 i = 0; i < control->config.n_members; i++)
 	{
 		uint32 node_id = control->config.members[i].node_id;
 
-		if (node_id != facts->node_id && find_obstacle(control, facts->live, node_id) == NULL &&
+		if (node_id != facts->node_id && find_obstacle(control, facts->live, node_id, cause) == NULL &&
 			(best == 0 || outranks(node_id, best)))
 			best = node_id;
 	}
-	/* U35: unlike a resignation, a transfer ensures that the node which the others can follow wins. */
-	if (term_node_is_unwanted(facts->node_id) || facts->is_incomplete ||
-		access_is_primary_closed(control, facts->live, best))
-		return (struct control_transfer){best, CAUSE_LEAVING};
+	return best;
+}
+
+/* U35: unlike a resignation, a transfer ensures that the node which the others can follow wins. */
+static bool must_hand_over(const struct steward_facts *facts, uint32 successor)
+{
 	/* U36: a damaged standby does not count as ready, so the primary would not resign.  It can follow the successor all the same. */
-	if (facts->is_unfit && storage_is_only_damaged() &&
-		voters_have_majority(control->next_voters, facts->senders))
+	return facts->is_incomplete || access_is_primary_closed(facts->control, facts->live, successor) ||
+		   (facts->is_unfit && storage_is_only_damaged() &&
+			voters_have_majority(facts->control->next_voters, facts->senders));
+}
+
+struct control_transfer switchover_find_relief(const struct steward_facts *facts)
+{
+	const struct control *control = facts->control;
+	/* The end of an override is folded before the new preference is applied, and the old ones must not count meanwhile. */
+	bool heeds_preferences = !control->is_pinned && !control->is_paused &&
+							 pg_atomic_read_u64(&paxos_shared->applied_slot) >=
+								 pg_atomic_read_u64(&physical_board->preference_slot);
+	uint32 best = find_best_successor(facts, CAUSE_PREFERENCE);
+	uint32 any = best != 0 ? best : find_best_successor(facts, CAUSE_LEAVING);
+
+	if (!control->is_paused && must_hand_over(facts, any))
+		return (struct control_transfer){any, CAUSE_LEAVING};
+	if (term_node_is_unwanted(facts->node_id))
 		return (struct control_transfer){best, CAUSE_LEAVING};
 	if (has_proven_stable(facts, best) && heeds_preferences && outranks(best, facts->node_id))
 		return (struct control_transfer){best, CAUSE_PREFERENCE};
@@ -172,7 +204,9 @@ static bool is_checkpoint_recent(const struct steward_facts *facts)
 /* If the election needs this node's vote, the pause lasts until it has restarted.  So a voter that is restarting itself gets time to return. */
 static bool is_ready(const struct steward_facts *facts)
 {
-	return find_obstacle(facts->control, facts->live, facts->control->transfer.successor) == NULL &&
+	const struct control_transfer *transfer = &facts->control->transfer;
+
+	return find_obstacle(facts->control, facts->live, transfer->successor, transfer->cause) == NULL &&
 		   (facts->control->next_voters.size < 3 ||
 			steward_is_dispensable(facts->control, facts->live, facts->node_id) ||
 			facts->now_ms > requested_ms + 2 * (uint64) paxoskv_election_timeout) &&
@@ -188,11 +222,22 @@ void switchover_begin_drain(const struct steward_facts *facts)
 	drain_begin_waiting();
 }
 
+static enum job_state drain_by_force(const struct steward_facts *facts)
+{
+	if (held_ms == 0 && is_checkpoint_recent(facts))
+		held_ms = facts->now_ms;
+	return held_ms != 0 && (!drain_has_work(FORCED_DRAIN_MS) || facts->now_ms > held_ms + FORCED_DRAIN_MS)
+			   ? JOB_DONE
+			   : JOB_PENDING;
+}
+
 enum job_state switchover_drain(const struct steward_facts *facts)
 {
 	const struct control *control = facts->control;
 	uint64 limit_ms = (uint64) paxoskv_commit_timeout;
 
+	if (control->transfer.cause == CAUSE_FORCE)
+		return drain_by_force(facts);
 	if (held_ms != 0 && drain_back_off(limit_ms))
 		held_ms = 0;
 	else if (held_ms == 0 && drain_await_transactions(is_ready(facts)))
@@ -290,10 +335,8 @@ static bool look_again(struct control **control, uint64 deadline)
 }
 
 /* Returns whether the command has been folded in time. */
-static bool submit(struct control **control, uint64 term, uint32 successor)
+static bool submit(struct control **control, struct control_command command)
 {
-	struct control_command command = {CONTROL_TRANSFER, .report.term = term,
-									  .transfer = {successor, CAUSE_REQUEST}};
 	uint64 deadline = request_deadline();
 
 	while (!physical_post(MAILBOX_TRANSFER, &command))
@@ -306,10 +349,11 @@ static bool submit(struct control **control, uint64 term, uint32 successor)
 	return true;
 }
 
-/* U1: after a restart, the control state can be outdated until it includes a report that this server has made since. */
 /* A node that has only just joined the term needs a moment to report that it is ready. */
-static struct control *check_transfer(uint32 node_id)
+static struct control *check_transfer(struct control_transfer transfer)
 {
+	uint32 node_id = transfer.successor;
+	bool is_forced = transfer.cause == CAUSE_FORCE;
 	struct control *control = physical_read_control();
 	uint64 deadline = clock_ms() + (uint64) Min(paxoskv_commit_timeout, paxoskv_primary_timeout);
 	const char *obstacle;
@@ -319,33 +363,38 @@ static struct control *check_transfer(uint32 node_id)
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
 	do
-		obstacle = !physical_is_current(control) ? "This node has not caught up with the log."
-				   : !control->is_established    ? "The cluster has no primary at the moment."
-				   : control->transfer.successor != 0 && control->transfer.successor != node_id
+		obstacle = !physical_is_current(control)            ? "This node has not caught up with the log."
+				   : !is_forced && !control->is_established ? "The cluster has no primary at the moment."
+				   : !is_forced && control->transfer.successor != 0 && control->transfer.successor != node_id
 					   ? "A transfer to another node is under way."
-					   : find_obstacle(control, physical_live_places(control), node_id);
+					   : find_obstacle(control, physical_live_places(control), node_id, transfer.cause);
 	while (obstacle != NULL && control_place(control, node_id) >= 0 && look_again(&control, deadline));
 	if (obstacle != NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("node %u cannot become the primary now", node_id),
 						errdetail("%s Nothing was changed.", obstacle),
-						errhint("See paxoskv.nodes for the state of each node.")));
+						!is_forced && !primary_answers(control, physical_live_places(control))
+							? errhint(FORCE_HINT, node_id)
+							: errhint("See paxos_health() for the state of each node.")));
 	return control;
 }
 
 /* Returns whether the outcome is known.  The primary's resignation names the request, so the log decides between it and a withdrawal. */
-static bool await_resignation(struct control **control, uint32 node_id)
+static bool await_resignation(struct control **control, struct control_transfer transfer)
 {
+	uint32 node_id = transfer.successor;
 	uint64 deadline = clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout;
 	uint64 term = (*control)->term;
+	struct control_command withdrawal = {CONTROL_TRANSFER, .report.term = term};
 
-	if (!submit(control, term, node_id))
+	if (!submit(control,
+				(struct control_command){CONTROL_TRANSFER, .report.term = term, .transfer = transfer}))
 		return false;
 	while ((*control)->term == term && (*control)->transfer.successor == node_id && !QueryCancelPending &&
 		   !ProcDiePending)
 		if (!look_again(control, deadline))
 			break;
-	if ((*control)->term == term && (*control)->transfer.successor == node_id && !submit(control, term, 0))
+	if ((*control)->term == term && (*control)->transfer.successor == node_id && !submit(control, withdrawal))
 		return false;
 	return (*control)->term != term || (*control)->transfer.successor != node_id;
 }
@@ -393,11 +442,21 @@ static uint32 find_blocker(uint32 primary_id)
 	return pid;
 }
 
-pg_noreturn static void report_failure(uint32 node_id, const struct control *control, bool is_unchanged)
+pg_noreturn static void report_failure(struct control_transfer transfer, const struct control *control,
+									   bool is_unchanged)
 {
-	const char *obstacle = find_obstacle(control, physical_live_places(control), node_id);
+	uint32 node_id = transfer.successor;
+	const char *obstacle = find_obstacle(control, physical_live_places(control), node_id, transfer.cause);
 	uint32 blocker = find_blocker(control->primary_id);
 
+	if (is_unchanged && transfer.cause == CAUSE_FORCE && obstacle == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u did not become the primary", node_id),
+				 errdetail("Node %u has not handed over. It could still be serving reads, so it cannot be "
+						   "replaced until it has been silent for paxoskv.primary_timeout, which is %u ms.",
+						   control->primary_id, control->renewal.timeout_ms),
+				 errhint("Repeat the transfer after that time, and see paxos_health().")));
 	if (obstacle == NULL && blocker != 0)
 		obstacle = psprintf("Process %u on node %u did not finish its transaction in time.", blocker,
 							control->primary_id);
@@ -409,12 +468,14 @@ pg_noreturn static void report_failure(uint32 node_id, const struct control *con
 								  obstacle != NULL ? obstacle : "Open transactions did not finish in time.")
 					  : errdetail("Node %u has taken over instead.", control->primary_id),
 		 is_unchanged ? errhint("Look for long transactions in pg_stat_activity on the primary, or increase "
-								"paxoskv.commit_timeout in this session.")
+								"paxoskv.commit_timeout in this session. " FORCE_HINT,
+								node_id)
 					  : errhint("Repeat the transfer when node %u is streaming again.", node_id)));
 }
 
-static uint64 request_switchover(uint32 node_id)
+static uint64 request_switchover(struct control_transfer transfer)
 {
+	uint32 node_id = transfer.successor;
 	ErrorContextCallback unknown_outcome = {
 		error_context_stack, client_mark_transfer_unknown,
 		psprintf("The transfer could not be withdrawn for certain, so node %u may still become the primary.",
@@ -426,12 +487,13 @@ static uint64 request_switchover(uint32 node_id)
 
 	injection_point("transfer_request");
 	release_snapshot();
-	control = check_transfer(node_id);
-	former_term = control->term;
+	control = check_transfer(transfer);
+	/* A forced transfer can also fill a vacant term. */
+	former_term = control->primary_id != 0 ? control->term : control->term - 1;
 	term_unbind_session();
 	error_context_stack = &unknown_outcome;
 	HOLD_INTERRUPTS();
-	is_known = await_resignation(&control, node_id);
+	is_known = await_resignation(&control, transfer);
 	if ((outlasts = control->term != former_term && may_outlast_shutdown(control)))
 		outlast_shutdown();
 	RESUME_INTERRUPTS();
@@ -446,27 +508,58 @@ static uint64 request_switchover(uint32 node_id)
 		return control->term;
 	}
 	CHECK_FOR_INTERRUPTS();
-	report_failure(node_id, control, control->term == former_term);
+	report_failure(transfer, control, control->term == former_term);
+}
+
+static void check_call(const char *function, FunctionCallInfo fcinfo, const char *const *parameters)
+{
+	client_require_preloaded();
+	client_require_database();
+	/* A standby can make these calls too, although its transactions are read-only. */
+	if (RecoveryInProgress())
+		client_check_session_may_write(function);
+	else
+		client_check_may_write(function);
+	for (int i = 0; i < PG_NARGS(); i++)
+		if (PG_ARGISNULL(i))
+			ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+							errmsg("parameter \"%s\" must not be null", parameters[i])));
+	if (!paxoskv_physical)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this cluster has no primary"),
+				 errdetail("Only a cluster in physical mode has one."),
+				 errhint("To choose the leader of the log, use paxos_transfer_leader().")));
 }
 
 PG_FUNCTION_INFO_V1(paxos_transfer_primary);
 
 Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
 {
-	client_require_preloaded();
-	client_require_database();
-	/* A standby can ask for a transfer too, although its transactions are read-only. */
-	if (RecoveryInProgress())
-		client_check_session_may_write("paxos_transfer_primary()");
-	else
-		client_check_may_write("paxos_transfer_primary()");
-	if (PG_ARGISNULL(0))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-						errmsg("parameter \"%s\" must not be null", "node_id")));
-	if (!paxoskv_physical)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this cluster has no primary"),
-				 errdetail("Only a cluster in physical mode has one."),
-				 errhint("To choose the leader of the log, use paxos_transfer_leader().")));
-	PG_RETURN_INT64((int64) request_switchover((uint32) PG_GETARG_INT32(0)));
+	bool is_forced;
+
+	check_call("paxos_transfer_primary()", fcinfo, (const char *[]){"node_id", "force"});
+	if ((is_forced = PG_NARGS() > 1 && PG_GETARG_BOOL(1)))
+		require_cluster_version(VERSION_WITH_PAUSE, "forced transfers");
+	PG_RETURN_INT64((int64) request_switchover(
+		(struct control_transfer){(uint32) PG_GETARG_INT32(0), is_forced ? CAUSE_FORCE : CAUSE_REQUEST}));
+}
+
+PG_FUNCTION_INFO_V1(paxos_set_failover);
+
+Datum paxos_set_failover(PG_FUNCTION_ARGS)
+{
+	ErrorContextCallback unknown_outcome = {error_context_stack, client_mark_transfer_unknown,
+											"The change may still take effect."};
+	struct control *control;
+
+	check_call("paxos_set_failover()", fcinfo, (const char *[]){"automatic"});
+	require_cluster_version(VERSION_WITH_PAUSE, "pausing failover");
+	release_snapshot();
+	control = physical_read_control();
+	error_context_stack = &unknown_outcome;
+	if (!submit(&control,
+				(struct control_command){.kind = PG_GETARG_BOOL(0) ? CONTROL_RESUME : CONTROL_PAUSE}))
+		ereport(ERROR, (errmsg("timed out waiting for a majority of the nodes")));
+	error_context_stack = unknown_outcome.previous;
+	PG_RETURN_VOID();
 }

@@ -17,11 +17,11 @@
 
 #include "base/log_limit.h"
 #include "pg_compat.h"
+#include "physical/apply_delay.h"
 #include "physical/archiving.h"
 #include "physical/board.h"
 #include "physical/condition.h"
 #include "physical/data_files.h"
-#include "physical/decoding.h"
 #include "physical/disk_space.h"
 #include "physical/freshness.h"
 #include "physical/member_guard.h"
@@ -32,6 +32,7 @@
 #include "physical/replay.h"
 #include "physical/runaways.h"
 #include "physical/senders.h"
+#include "physical/slots.h"
 #include "physical/term/term.h"
 #include "store/apply/log_segments.h"
 #include "store/shared/clock.h"
@@ -67,7 +68,7 @@ static void acquire_slot(void)
 	}
 	if (slot != NULL)
 		ReplicationSlotDrop(SLOT_NAME, true);
-	compat_create_slot(SLOT_NAME);
+	compat_create_slot(SLOT_NAME, RS_PERSISTENT);
 	ReplicationSlotReserveWal();
 	ReplicationSlotMarkDirty();
 	ReplicationSlotSave();
@@ -144,7 +145,7 @@ static void retain_wal(WalKeeper *keeper)
 		acquire_slot();
 	advance_slot(keeper, redo);
 	disk_free_wal(redo);
-	decoding_hold_catalogs();
+	slots_hold_catalogs();
 }
 
 /* U39: the startup process has loaded neither the slots nor a backup label, so this is safe only if there are none but our own. */
@@ -156,7 +157,7 @@ static void free_wal_for_recovery(void)
 	XLogRecPtr redo;
 
 	GetOldestRestartPoint(&redo, &timeline);
-	if (physical_is_current(control) && !file_exists(BACKUP_LABEL_FILE) &&
+	if (physical_is_current(control) && EnableHotStandby && !file_exists(BACKUP_LABEL_FILE) &&
 		(slots == NIL || (list_length(slots) == 1 && strcmp(linitial(slots), SLOT_NAME) == 0)))
 		disk_free_wal(Min(redo, control_keep_lsn(control)));
 }
@@ -199,14 +200,13 @@ static long take_turn(void *state, bool has_new_settings)
 	note_shutdown(0, (Datum) 0);
 	if (!RecoveryInProgress() || HotStandbyActive())
 		postmaster_note_running();
-	/* Until replay has begun, the startup process may not have loaded the slots. */
-	if ((!RecoveryInProgress() || GetXLogReplayRecPtr(NULL) != InvalidXLogRecPtr) &&
-		(MyReplicationSlot != NULL || !disk_is_full(1) ||
-		 SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
+	if (slots_are_loaded() && (MyReplicationSlot != NULL || !disk_is_full(1) ||
+							   SearchNamedReplicationSlot(SLOT_NAME, true) != NULL))
 		retain_wal(keeper);
 	else if (postmaster_hold() != HOLD_NONE)
 		free_wal_for_recovery();
 	archiving_follow();
+	apply_delay_watch();
 	replay_watch();
 	condition_measure();
 	hurry_first_checkpoint();

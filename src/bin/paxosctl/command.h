@@ -127,6 +127,8 @@ enum exit_status run_ranges_move(struct session *session, const struct arguments
 
 /* members.c */
 enum exit_status run_transfer_primary(struct session *session, const struct arguments *arguments);
+enum exit_status run_pause(struct session *session, const struct arguments *arguments);
+enum exit_status run_resume(struct session *session, const struct arguments *arguments);
 
 /* backup.c, restore.c, archive.c */
 enum exit_status run_backup(struct session *session, const struct arguments *arguments);

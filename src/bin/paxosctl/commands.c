@@ -246,11 +246,17 @@ const struct command commands[] = {
 	 "status is 0 if all nodes in --host that answer say \"healthy\", 1 if one does not,\n"
 	 "and 2 if none answers.",
 	 run_health},
-	{"ready", "[primary | standby]", 0, 1, ONE(OPTION_LISTEN), COMPLETE_NOTHING,
+	{"ready", "[primary | standby | --listen [HOST:]PORT]", 0, 1, ONE(OPTION_LISTEN), COMPLETE_NOTHING,
 	 "tell whether one node can serve clients",
 	 "Prints primary, standby or unready; in a cluster of keys, leader, follower or unready.\n"
 	 "The exit status is 0 if the node is ready and has the given role, 1 if not, and 2 if\n"
-	 "it does not answer. A leader counts as the primary. Any role that can log in will do.",
+	 "it does not answer. A leader counts as the primary. Any role that can log in will do.\n"
+	 "\n"
+	 "With --listen, answers HTTP checks until Ctrl-C or SIGTERM, as Patroni does: /primary,\n"
+	 "/replica, /health, /liveness and /readiness return 200 or 503. --timeout limits each\n"
+	 "check, by default to 2 seconds. The service paxoskv-ready runs this:\n"
+	 "\n"
+	 "    paxosctl ready --listen 0.0.0.0:8008",
 	 run_ready},
 	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show each node's host, role and progress",
 	 "The nodes in --host describe themselves, and the other members as they see them.\n"
@@ -289,11 +295,21 @@ const struct command commands[] = {
 	 run_members_history},
 	{"zones", "", 0, 0, 0, COMPLETE_NOTHING, "show whether the cluster survives the loss of each zone", NULL,
 	 run_zones},
-	{"transfer-primary", "NODE-ID", 1, 1, 0, COMPLETE_NODES,
+	{"transfer-primary", "NODE-ID", 1, 1, ONE(OPTION_FORCE), COMPLETE_NODES,
 	 "make another node the primary and print its term",
 	 "Open transactions get three times paxoskv.commit_timeout to finish. Sessions move to\n"
-	 "the new primary, except for those that the view paxoskv.pinned_sessions lists.",
+	 "the new primary, except for those that the view paxoskv.pinned_sessions lists.\n"
+	 "\n"
+	 "--force also takes over from a primary that is down, once it has been silent for\n"
+	 "paxoskv.primary_timeout, and even during a pause. It gives open transactions only a\n"
+	 "second, and accepts a node that lacks a replication slot. No commit is lost.",
 	 run_transfer_primary},
+	{"pause", "", 0, 0, 0, COMPLETE_NOTHING, "suspend automatic failovers and handovers",
+	 "The primary then keeps its role, even if it is stopped, restarted or unreachable.\n"
+	 "\"transfer-primary\" and \"restart\" still move it. This applies to physical mode.",
+	 run_pause},
+	{"resume", "", 0, 0, 0, COMPLETE_NOTHING, "end a pause", "This needs a majority, but no primary.",
+	 run_resume},
 	{"log", "[SLOT]", 0, 1, ONE(OPTION_LIMIT) | ONE(OPTION_LONG) | ONE(OPTION_ARCHIVE) | PARTS,
 	 COMPLETE_NOTHING, "show the last 20 log entries, or those starting at SLOT",
 	 "With --archive, lists the first 100 archived changes from SLOT on, with their time\n"

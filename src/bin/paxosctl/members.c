@@ -143,12 +143,43 @@ enum exit_status run_transfer_leader(struct session *session, const struct argum
 
 enum exit_status run_transfer_primary(struct session *session, const struct arguments *arguments)
 {
+	bool is_forced = arguments->option[OPTION_FORCE] != NULL;
 	const struct statement transfer = {
-		.query = {"SELECT @paxos_transfer_primary($1::integer) AS term", {arguments->words[0]}, 1},
+		.query = {is_forced ? "SELECT @paxos_transfer_primary($1::integer, force => true) AS term"
+							: "SELECT @paxos_transfer_primary($1::integer) AS term",
+				  {arguments->words[0]},
+				  1},
 		.effect = EFFECT_ONCE,
 		.no_limit = true};
 
 	if (!check_number(arguments->words[0], "a node ID"))
 		return EXIT_NOT_DONE;
+	/* A relayed login would wait for the primary. */
+	connection_avoid_relay(&session->connection, true);
 	return request_value(session, arguments, &transfer);
+}
+
+static enum exit_status set_failover(struct session *session, const struct arguments *arguments,
+									 bool is_automatic)
+{
+	const struct statement set = {
+		.query = {"SELECT @paxos_set_failover($1::boolean)", {is_automatic ? "true" : "false"}, 1},
+		.effect = EFFECT_ONCE};
+	enum exit_status status;
+
+	connection_avoid_relay(&session->connection, true);
+	if ((status = ask_status(&session->connection, &set, timeout_of(arguments))) == EXIT_DONE)
+		remark(is_automatic ? "automatic failover has resumed"
+							: "automatic failover is paused until you run \"paxosctl resume\"");
+	return status;
+}
+
+enum exit_status run_pause(struct session *session, const struct arguments *arguments)
+{
+	return set_failover(session, arguments, false);
+}
+
+enum exit_status run_resume(struct session *session, const struct arguments *arguments)
+{
+	return set_failover(session, arguments, true);
 }

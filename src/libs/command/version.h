@@ -18,6 +18,8 @@
 #define VERSION_ON_STANDBYS 7u
 /* From this version on, the members of physical mode store and fetch WAL (U48, U50). */
 #define VERSION_WITH_WITNESSES 8u
+/* From this version on, failover can be paused, and a transfer forced (U55, U56). */
+#define VERSION_WITH_PAUSE 8u
 #define VERSION_PREFIX "version/"
 
 #define FEATURE_VERSION(version) ((uint64_t) (version) << 48)

@@ -115,6 +115,8 @@ struct state_details
 	uint64_t archive_left_s; /* U38: how long the primary can go on without archiving; 0 if unknown */
 	char replay_error[256];
 	char idle_slot[64];        /* an inactive replication slot that retains much WAL */
+	char missing_slot[64];     /* U53: a shared slot that it could not create */
+	uint64_t slots;            /* U54: the digest of its usable shared slots */
 	uint32_t catalog_xmin;     /* U31: what a standby's slots need, or what the primary holds for them */
 	uint32_t transfer_blocker; /* the process that the latest transfer has been waiting for, or 0 */
 	uint32_t server_version;   /* server_version_num; 0 from version 0.7.0 */

@@ -51,6 +51,8 @@ static void put_vitals(Paxoskv__State *to, const struct state_message *message)
 	to->uptime_s = message->details.uptime_s;
 	to->pending_restarts = message->details.pending_restarts;
 	to->idle_slot = (char *) message->details.idle_slot;
+	to->missing_slot = (char *) message->details.missing_slot;
+	to->slots = message->details.slots;
 	to->catalog_xmin = message->details.catalog_xmin;
 	to->transfer_blocker = message->details.transfer_blocker;
 	to->server_version = message->details.server_version;
@@ -240,6 +242,8 @@ static void get_vitals(struct state_message *m, const Paxoskv__State *from)
 	m->details.uptime_s = from->uptime_s;
 	m->details.pending_restarts = from->pending_restarts;
 	get_text(m->details.idle_slot, sizeof(m->details.idle_slot), from->idle_slot);
+	get_text(m->details.missing_slot, sizeof(m->details.missing_slot), from->missing_slot);
+	m->details.slots = from->slots;
 	m->details.catalog_xmin = from->catalog_xmin;
 	m->details.transfer_blocker = from->transfer_blocker;
 	m->details.server_version = from->server_version;

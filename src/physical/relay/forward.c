@@ -19,6 +19,7 @@
 #include "physical/relay/saved_state.h"
 #include "physical/term/term.h"
 #include "store/shared/clock.h"
+#include "store/shared/restart_drain.h"
 
 /* How long the backend may stay silent after its term has ended.  If its node is alive, it is about to say whether it has parked. */
 #define LAST_REPLIES_MS 100
@@ -230,6 +231,9 @@ static ForwardEnd copy_until_end(Relay *relay, MemoryContext memory)
 		if (relay->ends_at_rest && conversation_is_at_rest(relay->talk) &&
 			saved_state_unnamed(&length) == NULL)
 			return FORWARD_AT_REST;
+		if (restart_is_draining() && relay->talk->transaction_status == 'I' &&
+			!relay->talk->request.has_begun && conversation_is_between_replies(relay->talk))
+			restart_drain_end_session();
 		wait_for_events(relay);
 	}
 }

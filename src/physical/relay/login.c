@@ -16,6 +16,7 @@
 #include "utils/guc.h"
 
 #include "pg_compat.h"
+#include "physical/apply_delay.h"
 #include "physical/readers.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
@@ -125,6 +126,8 @@ static void route_to_primary(void)
 
 		if (pg_atomic_read_u32(&primary_board->is_retiring) != 0)
 			gate_refuse("It is about to restart as a standby.");
+		if (apply_delay_is_in_effect())
+			gate_refuse("It is a delayed replica, which relays no sessions.");
 		if (is_other_member(view.primary_id))
 		{
 			reason = try_relay(&view, !gate_is_cut_off() && !has_long_lost_primary(&view) ? deadline : 0);

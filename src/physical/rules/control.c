@@ -303,9 +303,17 @@ static bool wins_despite_damage(const struct control *control, int place)
 	return is_half(control, supporters);
 }
 
+/* U55 */
+static bool is_held_back(const struct control *control, int place)
+{
+	uint32_t node_id = control->config.members[place].node_id;
+
+	return control->is_paused && node_id != control->former_id && node_id != control->transfer.successor;
+}
+
 bool control_can_win(const struct control *control, int place)
 {
-	if (control->primary_id != 0 || !is_candidate(control, place))
+	if (control->primary_id != 0 || !is_candidate(control, place) || is_held_back(control, place))
 		return false;
 	if (control->system_id == 0)
 		return is_only_seed(control, place);
@@ -333,8 +341,14 @@ static void claim(struct control *control, int place, const struct control_comma
 	control->renewal_slot = control->slot;
 	control->renewal = (struct control_renewal){.timeout_ms = command->renewal.timeout_ms};
 	control->is_pinned =
-		control->transfer.cause == CAUSE_REQUEST && control->transfer.successor == control->primary_id;
+		(control->transfer.cause == CAUSE_REQUEST || control->transfer.cause == CAUSE_FORCE) &&
+		control->transfer.successor == control->primary_id;
 	control->transfer = (struct control_transfer){0};
+}
+
+bool control_may_depose(const struct control *control)
+{
+	return !control->is_paused || control->transfer.cause == CAUSE_FORCE;
 }
 
 static void depose(struct control *control, uint32_t node_id, const struct control_command *command)
@@ -345,7 +359,7 @@ static void depose(struct control *control, uint32_t node_id, const struct contr
 	if (control->primary_id == 0)
 		return;
 	/* U13: a later renewal has given the primary a lease that this node has not waited out. */
-	if (node_id != control->primary_id && slot != control->renewal_slot)
+	if (node_id != control->primary_id && (slot != control->renewal_slot || !control_may_depose(control)))
 		return;
 	if (is_transfer && (control->transfer.successor == 0 || slot != control->transfer_slot))
 		return;
@@ -372,7 +386,7 @@ static void announce(struct control *control, uint32_t node_id, const struct con
 
 static void request_transfer(struct control *control, uint32_t node_id, struct control_transfer transfer)
 {
-	if (control->primary_id == 0)
+	if (control->primary_id == 0 && transfer.cause != CAUSE_FORCE)
 		return;
 	if (transfer.successor == 0)
 	{
@@ -381,7 +395,7 @@ static void request_transfer(struct control *control, uint32_t node_id, struct c
 	}
 	else if (transfer.successor == control->primary_id)
 		control->is_pinned = true;
-	else if (control->transfer.successor == 0)
+	else if (control->transfer.successor == 0 || transfer.cause == CAUSE_FORCE)
 	{
 		control->transfer = transfer;
 		control->transfer_slot = control->slot;
@@ -403,6 +417,8 @@ void control_apply(struct control *control, struct control_origin origin,
 	node->number = origin.number;
 	if (command->kind == CONTROL_REPORT)
 		take_report(control, place, command);
+	else if (command->kind == CONTROL_PAUSE || command->kind == CONTROL_RESUME)
+		control->is_paused = command->kind == CONTROL_PAUSE;
 	else if (command->report.term != control->term)
 		return;
 	else if (command->kind == CONTROL_CLAIM)

@@ -55,7 +55,9 @@ enum control_kind
 	CONTROL_CLAIM,      /* a candidate takes the vacant term */
 	CONTROL_DEPOSE,     /* ends the term */
 	CONTROL_ANNOUNCE,   /* the primary names the next WAL voters */
-	CONTROL_TRANSFER    /* requests a switchover, or withdraws the request */
+	CONTROL_TRANSFER,   /* requests a switchover, or withdraws the request */
+	CONTROL_PAUSE,      /* U55; these two belong to no term */
+	CONTROL_RESUME
 };
 
 enum report_flag
@@ -106,7 +108,8 @@ enum transfer_cause
 {
 	CAUSE_REQUEST = 1, /* paxos_transfer_primary() */
 	CAUSE_PREFERENCE,
-	CAUSE_LEAVING
+	CAUSE_LEAVING,
+	CAUSE_FORCE /* U56 */
 };
 
 struct control_transfer
@@ -115,7 +118,7 @@ struct control_transfer
 	uint32_t cause;
 };
 
-/* Every command names its term in report.term, so a late or repeated one is harmless. */
+/* A command names its term in report.term, so a late or repeated one is harmless. */
 struct control_command
 {
 	uint32_t kind;
@@ -189,6 +192,8 @@ struct control
 	struct control_transfer transfer;
 	uint64_t transfer_slot;
 	uint32_t requester_id;
+
+	bool is_paused; /* U55 */
 };
 
 /* The state of a cluster that has just formed. */
@@ -202,6 +207,8 @@ void control_reconfigure(struct control *control, const struct paxos_config *con
 int control_place(const struct control *control, uint32_t node_id);
 /* Returns the set that has only that node's place, or an empty one. */
 uint32_t control_bit_of(const struct control *control, uint32_t node_id);
+/* U55, U56: whether a standby may end the term of a primary whose lease has run out. */
+bool control_may_depose(const struct control *control);
 /* Whether that node's claim would succeed now. */
 bool control_can_win(const struct control *control, int place);
 /* U1: whatever an earlier life of a node has seen or promised precedes this life's first report in the log.  The place may be -1. */

@@ -1,5 +1,5 @@
 /*
- * control_format.c - the bytes of a control command and of the control state, version 1.
+ * control_format.c - the bytes of a control command and of the control state.
  *
  * Each function below lists the fields of a struct once, for both directions.  Integers are little-endian.
  */
@@ -9,6 +9,8 @@
 #include "paxos/formation.h"
 
 #define FORMAT_VERSION 1
+/* The state of a paused cluster has the same fields.  Its version keeps release 0.7.0 from taking it for that of a running one. */
+#define PAUSED_VERSION 2
 #define MAGIC UINT64_C(0x4c5254434b565850) /* "PXVKCTRL" */
 
 typedef struct Codec
@@ -123,7 +125,7 @@ static void code_command(Codec *codec, struct control_command *command)
 	code_u64(codec, &command->generation);
 	code_u32(codec, &command->voters);
 	code_transfer(codec, &command->transfer);
-	codec->is_bad |= command->kind < CONTROL_REPORT || command->kind > CONTROL_TRANSFER;
+	codec->is_bad |= command->kind < CONTROL_REPORT || command->kind > CONTROL_RESUME;
 }
 
 static void code_config(Codec *codec, struct paxos_config *config)
@@ -145,8 +147,12 @@ static void code_voters(Codec *codec, struct voter_set *set)
 
 static void code_control(Codec *codec, struct control *control)
 {
+	uint64_t version = control->is_paused ? PAUSED_VERSION : FORMAT_VERSION;
+
 	code_constant(codec, MAGIC);
-	code_constant(codec, FORMAT_VERSION);
+	code_u64(codec, &version);
+	control->is_paused = version == PAUSED_VERSION;
+	codec->is_bad |= !control->is_paused && version != FORMAT_VERSION;
 	code_u64(codec, &control->slot);
 	code_config(codec, &control->config);
 	for (uint32_t i = 0; !codec->is_bad && i < control->config.n_members; i++)

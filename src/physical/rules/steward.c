@@ -429,8 +429,10 @@ static bool could_others_stream(const struct turn *t)
 /* Resigning costs a restart, so it is only worth it if the others can go on without this node. */
 static bool should_resign(const struct turn *t)
 {
-	return t->facts->is_stopping || (could_others_stream(t) && has_had_its_chance(t)) ||
-		   (t->facts->is_unfit && others_have_majority(t, REPORT_IS_READY));
+	if (t->facts->is_stopping)
+		return true;
+	return !t->control->is_paused && ((could_others_stream(t) && has_had_its_chance(t)) ||
+									  (t->facts->is_unfit && others_have_majority(t, REPORT_IS_READY)));
 }
 
 static bool is_transfer_requested(const struct turn *t)
@@ -814,8 +816,8 @@ static bool should_depose(const struct turn *t, const struct term_lease *lease)
 
 	/* Without a quorum, the primary could not have renewed either, and it should get its turn first. */
 	return is_in(steward, STANDBY & ~IN(STARTING)) && has_other_primary(t) &&
-		   has_lasted(t, steward->renewal_ms, timeout_ms) && has_lasted(t, lease->heard_ms, timeout_ms) &&
-		   has_lasted(t, steward->no_quorum_ms, timeout_ms / 2);
+		   control_may_depose(t->control) && has_lasted(t, steward->renewal_ms, timeout_ms) &&
+		   has_lasted(t, lease->heard_ms, timeout_ms) && has_lasted(t, steward->no_quorum_ms, timeout_ms / 2);
 }
 
 static bool should_step_down(const struct turn *t)
@@ -869,7 +871,8 @@ static bool yields_as_former(const struct turn *t)
 {
 	const struct control *control = t->control;
 
-	if (!t->facts->can_store || !control->former_restarts || control->former_id != t->facts->node_id)
+	if (!t->facts->can_store || !control->former_restarts || control->former_id != t->facts->node_id ||
+		control->is_paused)
 		return false;
 	/* Just after a restart, a report shows better who is live.  A node reports nothing of its data between a fetch and its next vote. */
 	for (int i = 0; i < (int) control->config.n_members; i++)

@@ -122,7 +122,7 @@ PGFunction builtin_replace(const char *name, PGFunction replacement)
 	Assert(entry->foid == function);
 	if (mprotect(page, page_bytes, PROT_READ | PROT_WRITE) != 0)
 	{
-		ereport(WARNING, (errmsg("paxoskv could not adapt %s() to relayed sessions: %m", name)));
+		ereport(WARNING, (errmsg("paxoskv could not replace %s(): %m", name)));
 		return original;
 	}
 	*(PGFunction volatile *) &entry->func = replacement;

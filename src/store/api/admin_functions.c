@@ -62,6 +62,7 @@ static const char *const operator_functions[] = {
 	/* membership */
 	"paxos_add_node", "paxos_remove_node", "paxos_replace_node", "paxos_move_node", "paxos_set_nodes",
 	"paxos_transfer_leader", "paxos_alter_node", "paxos_set_write_quorum", "paxos_transfer_primary",
+	"paxos_set_failover",
 	/* shards */
 	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard",
 	/* privileges, quotas and history */

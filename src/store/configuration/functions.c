@@ -62,7 +62,7 @@ PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
 	"[^.]*(file|_dir|_directory)|paxoskv[.].*(_file|_directory)|include.*|port|listen_addresses|"            \
 	"unix_socket_.*|ssl.*|io_method|db_user_namespace|(dynamic_)?shared_memory_type|"                        \
 	"cluster_name|primary_.*|"                                                                               \
-	"recovery_target.*|restore_command|synchronous_standby_names|hot_standby)$"
+	"recovery_(target.*|min_apply_delay)|restore_command|synchronous_standby_names|hot_standby)$"
 
 /* EXECUTE is not enough, and neither is GRANT ALTER SYSTEM, because settings can run programs. */
 static void require_superuser(const char *action)

@@ -124,12 +124,14 @@ struct state_details own_details(const ConsensusWorker *consensus)
 		details.backlog_ms = pg_atomic_read_u64(&board->backlog_ms);
 		details.stall_ms = pg_atomic_read_u64(&board->stall_ms);
 		details.archive_left_s = pg_atomic_read_u64(&board->archive_left_s);
+		details.slots = pg_atomic_read_u64(&board->slots);
 		details.transfer_blocker = pg_atomic_read_u32(&board->transfer_blocker);
 		details.server_version = (uint32) atoi(GetConfigOption("server_version_num", false, false));
 		details.catalog_xmin = pg_atomic_read_u32(RecoveryInProgress() ? &board->needed_catalog_xmin
 																	   : &board->held_catalog_xmin);
 		LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 		strlcpy(details.idle_slot, board->idle_slot, sizeof(details.idle_slot));
+		strlcpy(details.missing_slot, board->missing_slot, sizeof(details.missing_slot));
 		LWLockRelease(paxos_shared->status_lock);
 	}
 	return details;

@@ -20,6 +20,7 @@
 #include "base/physical_files.h"
 #include "store/consensus/consensus.h"
 #include "store/shared/restart.h"
+#include "store/shared/restart_drain.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -27,8 +28,6 @@
 #define RETRY_MAX_MS 60000
 /* A shutdown waits for the archive command and for logical WAL senders, which can hang. */
 #define SHUTDOWN_LIMIT_S 300
-
-static bool is_restarting = false;
 
 void shared_configuration_describe(const ConsensusWorker *consensus, struct configuration_report *report)
 {
@@ -39,7 +38,7 @@ void shared_configuration_describe(const ConsensusWorker *consensus, struct conf
 	report->checked = board.checked;
 	report->started_at = PgStartTime;
 	/* CF7: a report without a port counts as no answer.  The shutdown can outlast the lock. */
-	report->port = is_restarting ? 0 : (uint32) PostPortNumber;
+	report->port = restart_is_draining() ? 0 : (uint32) PostPortNumber;
 	strlcpy(report->refusal, board.refusal, sizeof(report->refusal));
 	strlcpy(report->problem, board.problem, sizeof(report->problem));
 	if (board.overrides_rules)
@@ -62,13 +61,22 @@ static void follow_order(struct restart_order order)
 {
 	int file;
 
-	if (is_restarting || order.node_id != (uint32) paxoskv_node_id || order.started_at != PgStartTime)
+	if (restart_is_draining() || order.node_id != (uint32) paxoskv_node_id || order.started_at != PgStartTime)
 		return;
-	is_restarting = true;
 	if (order.lowers && paxoskv_physical &&
 		(file = BasicOpenFile(LOWER_SIGNAL_FILE, O_WRONLY | O_CREAT)) >= 0)
 		(void) close(file);
 	ereport(LOG, (errmsg("paxoskv is restarting the server at an administrator's request")));
+	restart_drain_begin();
+}
+
+static void restart_when_drained(void)
+{
+	static bool is_requested = false;
+
+	if (is_requested || !restart_is_draining() || !restart_drain_is_done())
+		return;
+	is_requested = true;
 	restart_request(SIGINT, SHUTDOWN_LIMIT_S);
 }
 
@@ -103,6 +111,7 @@ void shared_configuration_step(const ConsensusWorker *consensus)
 
 	if (consensus->now_ms < board.order_until_ms)
 		follow_order(board.order);
+	restart_when_drained();
 	if (board.n_done == board.n_wanted || (board.n_wanted == launched_for && consensus->now_ms < retry_ms) ||
 		!has_tables(&board) || ending_is_asked())
 		return;

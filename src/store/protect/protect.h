@@ -5,6 +5,7 @@
  *	 utility.c				utility commands, checked before they run
  *	 object_access.c		DDL, checked while it runs
  *	 publications.c			publications and subscriptions, checked after their command has run
+ *	 all_tables.c			keeps them out of publications FOR ALL TABLES
  *	 key_privileges.c		roles that have privileges on keys, and pg_dump of the keys
  *	 maintenance.c			VACUUM FULL and REINDEX DATABASE by the database's owner
  *	 dumps.c				pg_dump by a role that cannot read the keys
@@ -113,6 +114,13 @@ extern bool protect_reindex_database(const Node *command, bool is_top_level);
 
 /* Returns the statement, or one without effect if pg_dump is about to read a table of paxoskv that its role cannot. */
 extern PlannedStmt *protect_omit_from_dump(PlannedStmt *statement, const char *text);
+
+/* ---- all_tables.c */
+
+/* Replaces pg_get_publication_tables(). */
+extern Datum protect_list_published(PG_FUNCTION_ARGS);
+/* In the postmaster. */
+extern void protect_filter_pgoutput(void);
 
 /* ---- publications.c */
 

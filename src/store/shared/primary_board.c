@@ -148,9 +148,18 @@ char *primary_read_trouble(void)
 	return sentence;
 }
 
-/* If a process exits without resetting this, the next one in its place only gets spurious wakeups. */
+static void stop_following(int code, Datum argument)
+{
+	primary_follow_term(false);
+}
+
 void primary_follow_term(bool follows)
 {
+	static bool has_callback = false;
+
+	if (!has_callback)
+		on_shmem_exit(stop_following, (Datum) 0);
+	has_callback = true;
 	(void) pg_atomic_exchange_u32(&primary_own_backend()->follows_term, follows);
 }
 

@@ -11,6 +11,7 @@
 #include "common/string.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "replication/slot.h"
 #include "storage/fd.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -392,6 +393,32 @@ static bool check_relay_roles(char **value, void **extra, GucSource source)
 	return is_valid;
 }
 
+static char *physical_slots;
+
+List *paxoskv_settings_physical_slots(void)
+{
+	List *names;
+
+	(void) SplitIdentifierString(pstrdup(physical_slots), ',', &names);
+	return names;
+}
+
+static bool check_physical_slots(char **value, void **extra, GucSource source)
+{
+	char *copy = pstrdup(*value);
+	List *names;
+	bool is_valid = SplitIdentifierString(copy, ',', &names);
+	ListCell *cell;
+
+	foreach (cell, names)
+		is_valid &= ReplicationSlotValidateName(lfirst(cell), DEBUG1) && strcmp(lfirst(cell), "paxoskv") != 0;
+	GUC_check_errdetail("The value must be a comma-separated list of slot names other than \"paxoskv\". A "
+						"name can contain only lower case letters, numbers and underscores.");
+	list_free(names);
+	pfree(copy);
+	return is_valid;
+}
+
 static void define_physical_settings(void)
 {
 	define_bool(PGC_POSTMASTER, "paxoskv.physical", "Replicates the whole server through its WAL.",
@@ -400,6 +427,9 @@ static void define_physical_settings(void)
 				&paxoskv_witness, false);
 	define_string_at(PGC_SIGHUP, "paxoskv.relay_roles", "Lists the roles whose sessions run on the primary.",
 					 &paxoskv_relay_roles, "", GUC_LIST_INPUT, check_relay_roles);
+	define_string_at(PGC_SIGHUP, "paxoskv.physical_slots",
+					 "Lists the physical replication slots that are to exist on all nodes.", &physical_slots,
+					 "", GUC_LIST_INPUT, check_physical_slots);
 	DefineCustomBoolVariable("paxoskv.relay", "Allows this session to be relayed to the primary.", NULL,
 							 &paxoskv_relay, true, PGC_BACKEND, GUC_DISALLOW_IN_FILE | GUC_NOT_IN_SAMPLE,
 							 NULL, NULL, NULL);

@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "paxos/formation.h"
 #include "libs/transport/tls.h"
 
@@ -66,6 +68,8 @@ extern bool paxoskv_read_only;
 
 /* With a reload. */
 extern char *paxoskv_relay_roles;
+/* Returns the names in paxoskv.physical_slots. */
+extern List *paxoskv_settings_physical_slots(void);
 extern char *paxoskv_shard_conninfo;
 extern char *paxoskv_suspend_at;
 extern char *paxoskv_sql_address;

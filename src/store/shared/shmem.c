@@ -140,6 +140,7 @@ static void vitals_board_init(VitalsBoard *board)
 	pg_atomic_init_u64(&board->backlog_ms, 0);
 	pg_atomic_init_u64(&board->stall_ms, 0);
 	pg_atomic_init_u64(&board->archive_left_s, 0);
+	pg_atomic_init_u64(&board->slots, 0);
 	pg_atomic_init_u32(&board->held_catalog_xmin, 0);
 	pg_atomic_init_u32(&board->transfer_blocker, 0);
 	pg_atomic_init_u32(&board->needed_catalog_xmin, 0);
@@ -156,6 +157,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u32(&shared->consensus_procno, (uint32) NO_PROC);
 	pg_atomic_init_u32(&shared->apply_procno, (uint32) NO_PROC);
 	pg_atomic_init_u32(&shared->admission, ADMIT_STARTING);
+	pg_atomic_init_u64(&shared->restart_drain_at, 0);
 	pg_atomic_init_u64(&shared->chosen_slot, 0);
 	pg_atomic_init_u64(&shared->long_delete_slot, 0);
 	pg_atomic_init_u64(&shared->log_bytes, 0);

@@ -257,6 +257,7 @@ typedef struct PaxosShared
 
 	/* the consensus worker; read without lock */
 	pg_atomic_uint32 admission;
+	pg_atomic_uint64 restart_drain_at; /* the consensus worker; see restart_drain.c */
 	pg_atomic_uint64 chosen_slot;
 	pg_atomic_uint64 log_bytes;
 	pg_atomic_uint64 commands;

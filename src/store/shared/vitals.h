@@ -46,6 +46,7 @@ typedef enum Vital
 	VITAL_ACCEPTS_PROBES = 1 << 28, /* and theirs should work */
 	VITAL_REFUSES_WRITES = 1 << 29, /* unarchived WAL has nearly filled its disk */
 	VITAL_HAS_UNREADABLE_FILE = 1 << 30,
+	VITAL_DELAYS = 1u << 31, /* U57: its replay is behind on purpose */
 	/* This one occurs in all modes. */
 	VITAL_RELOAD_FAILED = 1 << 26
 } Vital;
@@ -74,9 +75,11 @@ typedef struct VitalsBoard
 	pg_atomic_uint64 backlog_ms;
 	pg_atomic_uint64 stall_ms;
 	pg_atomic_uint64 archive_left_s;
+	pg_atomic_uint64 slots;
 	char idle_slot[NAMEDATALEN]; /* under status_lock */
 	pg_atomic_uint32 held_catalog_xmin;
-	pg_atomic_uint32 needed_catalog_xmin; /* the WAL receiver: a standby tells this one instead */
+	pg_atomic_uint32 needed_catalog_xmin; /* a standby tells this one instead */
+	char missing_slot[NAMEDATALEN];       /* the copy checker, under status_lock */
 	pg_atomic_uint32 transfer_blocker;    /* the steward */
 	pg_atomic_uint32 is_witness_full;     /* the WAL keeper: that is why it has VITAL_REFUSES_WRITES */
 	pg_atomic_uint32 reload;              /* the postmaster: VITAL_RELOAD_FAILED, or 0 */

@@ -38,6 +38,7 @@ $(BUILD)/scenario%o: override CFLAGS += -O0
 
 check: $(BUILD)/sim
 	@$< 0 300
+	@$< 100000 60
 	@$< scenario all
 	@$(RUN_MUTANTS) --entries
 	@$(RUN_BUGS)

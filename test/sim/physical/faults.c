@@ -334,6 +334,11 @@ static void request_transfer(struct node *node)
 	if (!withdraws)
 		node->server.request.transfer =
 			(struct control_transfer){config->members[below(config->n_members)].node_id, CAUSE_REQUEST};
+	if (world.has_pauses && chance(50))
+		node->server.request.kind = chance(50) ? CONTROL_PAUSE : CONTROL_RESUME;
+	else if (world.has_pauses && chance(70))
+		node->server.request.transfer =
+			(struct control_transfer){config->members[below(config->n_members)].node_id, CAUSE_FORCE};
 }
 
 /* The operator restarts a witness as a node that is to have data. */

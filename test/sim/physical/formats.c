@@ -13,7 +13,7 @@ static void check_state(void)
 	uint32_t length = control_encode(&world.control, bytes);
 
 	if (!control_decode(&decoded, bytes, length) || control_encode(&decoded, again) != length ||
-		memcmp(bytes, again, length) != 0)
+		memcmp(bytes, again, length) != 0 || decoded.is_paused != world.control.is_paused)
 		fail("a state changes in its codec");
 	for (uint32_t n = 0; n <= length + 1; n++)
 		if (n != length && control_decode(&decoded, bytes, n))
@@ -26,7 +26,7 @@ static void check_state(void)
 		bytes[bit / 8] ^= 1 << bit % 8;
 	}
 	/* The version follows the magic number, and the checksum comes last. */
-	bytes[8]++;
+	bytes[8] = 3;
 	put_u64(bytes + length - 8, crc32c(0, bytes, length - 8));
 	if (control_decode(&decoded, bytes, length))
 		fail("a state of another version is accepted");
@@ -57,6 +57,8 @@ static void check_command(void)
 
 void check_formats(void)
 {
+	check_state();
+	world.control.is_paused = !world.control.is_paused;
 	check_state();
 	check_command();
 }

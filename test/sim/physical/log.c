@@ -116,6 +116,7 @@ static void append(const struct entry *proposal)
 	uint32_t primary_id = control->primary_id;
 	struct control_command c = {0};
 	struct paxos_config config;
+	static struct control before;
 
 	CONTROL_ASSERT(control->slot + 2 < SLOTS_MAX);
 	if (id != 0 && store_of(&control->config, id) != proposal->store)
@@ -131,7 +132,11 @@ static void append(const struct entry *proposal)
 	entry->is_stale = id != 0 && !is_after(entry->origin, world.latest[id]);
 	if (!entry->is_stale)
 		world.latest[id] = entry->origin;
+	if (control->is_paused)
+		before = *control;
+	before.is_paused = control->is_paused;
 	fold_next(control);
+	oracle_pause(&before, id);
 	if (id != 0 && !entry->is_stale && !is_after(node_of(id)->server.origin, entry->origin))
 		node_of(id)->server.command_slot = control->slot;
 	if (id != 0)

@@ -12,6 +12,8 @@
 #include "sim.h"
 
 #define FAULTY_TIMEOUTS 30
+/* Most of the seeds in "conditions" and "planted-bugs" are below this. */
+#define FIRST_PAUSING_SEED 100000
 /* A failed clone pauses for up to 30 s, and a leaving primary for 10 s between its transfers. */
 #define RECOVERY_MAX_MS 90000
 /* This is how long a cluster with too much damage gets to elect a primary that it should not. */
@@ -99,6 +101,7 @@ static void choose_theme(uint64_t seed)
 	world.ambush_percent = below(4) * 25;
 	world.pace_percent = 100 - 25 * below(4);
 	world.write_percent = 5u << below(5);
+	world.has_pauses = seed >= FIRST_PAUSING_SEED && seed % 2 == 1;
 	world.has_pulses = chance(50);
 	world.has_witnesses = chance(50);
 	if (chance(world.has_witnesses ? 5 : 40))
@@ -173,7 +176,7 @@ static bool has_recovered(void)
 
 	if (!control->is_established || control_voters_are_changing(control) ||
 		control->renewal.timeout_ms != DEFAULT_TIMEOUT_MS || control->transfer.successor != 0 ||
-		control->config.n_members != (uint32_t) __builtin_popcount(world.declared) ||
+		control->is_paused || control->config.n_members != (uint32_t) __builtin_popcount(world.declared) ||
 		control->voters.size != control->config.n_members ||
 		position_of(world.acknowledged).timeline != control->term)
 		return false;
@@ -248,6 +251,9 @@ static void await_recovery(void)
 	{
 		if (world.now_ms > deadline_ms)
 			fail("the cluster does not recover");
+		EACH_NODE (node)
+			if (world.control.is_paused)
+				node->server.request = (struct control_command){.kind = CONTROL_RESUME};
 		if (world.now_ms > deadline_ms - RECOVERY_MAX_MS / 2)
 		{
 			accept_loss_if_needed();
@@ -398,12 +404,34 @@ static void time_clone(void)
 		fail("a node that has stored WAL clones twice");
 }
 
+/* U55, U56: a paused cluster waits for its primary, until that is back or a transfer is forced. */
+static void time_pause(void)
+{
+	const struct control *control = &world.control;
+	struct node *primary = node_of(control->primary_id);
+	struct node *successor = third_voter(primary, third_voter(primary, NULL));
+	bool returns = chance(50);
+
+	successor->server.request = (struct control_command){.kind = CONTROL_PAUSE};
+	pass_time(DEFAULT_TIMEOUT_MS);
+	server_stop(primary, returns ? 5000 : 60000);
+	pass_time(5000);
+	if (!returns)
+		successor->server.request = (struct control_command){
+			.kind = CONTROL_TRANSFER, .report.term = control->term, .transfer = {successor->id, CAUSE_FORCE}};
+	await_write(control->term + 1, 3000);
+	if (control->primary_id != (returns ? primary : successor)->id)
+		fail("the wrong node takes over during a pause");
+}
+
 static void time_last_fault(void)
 {
 	uint32_t n_voters = world.control.voters.size;
 	bool can_store = world.now_ms >= world.upgrade_ms;
 
-	if (can_store && chance(20))
+	if (world.has_pauses && can_store && n_voters == 3 && chance(50))
+		time_pause();
+	else if (can_store && chance(20))
 		time_restart();
 	else if (can_store && n_voters == 3 && chance(25))
 		time_clone();

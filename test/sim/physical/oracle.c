@@ -155,6 +155,18 @@ void oracle_vote(const struct node *node)
 	}
 }
 
+/* U55: node "id" has submitted the command that has just been folded. */
+void oracle_pause(const struct control *before, uint32_t id)
+{
+	uint32_t primary_id = world.control.primary_id;
+
+	if (!before->is_paused || primary_id == before->primary_id)
+		return;
+	if (primary_id != 0 ? primary_id != before->former_id && primary_id != before->transfer.successor
+						: id != before->primary_id && before->transfer.cause != CAUSE_FORCE)
+		fail("the primary changes during a pause");
+}
+
 /* The primary has ended its term for the request in that slot. */
 void oracle_transfer(uint32_t primary_id, uint64_t request_slot)
 {

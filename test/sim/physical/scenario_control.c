@@ -42,7 +42,7 @@ static void stray_commands(void)
 	establish(3, 3);
 	submit(9, (struct control_command){.kind = CONTROL_DEPOSE, .slot = control->renewal_slot});
 	submit(1, (struct control_command){.kind = CONTROL_DEPOSE, .report.term = 1});
-	submit(1, (struct control_command){.kind = CONTROL_TRANSFER + 1, .transfer = {2, CAUSE_REQUEST}});
+	submit(1, (struct control_command){.kind = CONTROL_RESUME + 1, .transfer = {2, CAUSE_REQUEST}});
 	EXPECT(control->term == 2 && control->transfer.successor == 0);
 	end_term(0);
 	EXPECT(!control_has_flag(control, 2, REPORT_VOTES));
@@ -260,6 +260,37 @@ static void pinning(void)
 	EXPECT(control->is_pinned && control->transfer.successor == 0);
 }
 
+static void pause_failover(bool pauses)
+{
+	submit(2, (struct control_command){.kind = pauses ? CONTROL_PAUSE : CONTROL_RESUME, .report.term = 1});
+}
+
+static void time_out(void)
+{
+	submit(2, (struct control_command){.kind = CONTROL_DEPOSE, .slot = control->renewal_slot});
+}
+
+/* U55, U56: only the primary itself or a forced transfer ends a term, and only the former primary or the successor can win the next. */
+static void pausing(void)
+{
+	establish(3, 3);
+	pause_failover(true);
+	request(2, 3, CAUSE_REQUEST);
+	time_out();
+	EXPECT(control->primary_id == 1);
+	request(3, 2, CAUSE_FORCE);
+	time_out();
+	for (uint32_t id = 1; id <= 3; id++)
+		vote(id, CANDIDACY, END_LSN);
+	EXPECT(control_can_win(control, 0) && control_can_win(control, 1) && !control_can_win(control, 2));
+	request(3, 3, CAUSE_FORCE);
+	elect(3);
+	EXPECT(control->is_pinned && control->is_paused);
+	pause_failover(false);
+	time_out();
+	elect(1);
+}
+
 const struct scenario control_scenarios[] = {SCENARIO(first_election),
 											 SCENARIO(ineligible_candidates),
 											 SCENARIO(stray_commands),
@@ -274,4 +305,5 @@ const struct scenario control_scenarios[] = {SCENARIO(first_election),
 											 SCENARIO(late_renewal),
 											 SCENARIO(competing_requests),
 											 SCENARIO(pinning),
+											 SCENARIO(pausing),
 											 {0}};

@@ -239,6 +239,17 @@ static void relief(void)
 	EXPECT(ask() == CONTROL_TRANSFER);
 }
 
+/* U55 */
+static void paused_primary(void)
+{
+	serve(3);
+	standbys_report(REPORT_IS_READY);
+	control->is_paused = facts.is_unfit = true;
+	EXPECT(step() == ACTION_NONE);
+	facts.is_stopping = true;
+	EXPECT(step() == ACTION_END_TERM);
+}
+
 /* ---------------------------------------------------------------- transfers */
 
 /* Node 2 is the successor, and both standbys have a sender. */
@@ -352,4 +363,5 @@ const struct scenario primary_scenarios[] = {SCENARIO(deposed_while_promoting),
 											 SCENARIO(withdrawal),
 											 SCENARIO(interrupted_transfer),
 											 SCENARIO(failed_transfer),
+											 SCENARIO(paused_primary),
 											 {0}};

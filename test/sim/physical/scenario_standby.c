@@ -501,6 +501,18 @@ static void unchecked_candidate(void)
 	EXPECT(claim_delay_ms() == 0);
 }
 
+/* U55: the fold would ignore the command, which would crowd out the reports. */
+static void paused_standby(void)
+{
+	establish(3, 3);
+	start(2);
+	park();
+	control->is_paused = true;
+	EXPECT(ask_after(2 * TIMEOUT_MS) != CONTROL_DEPOSE);
+	control->is_paused = false;
+	EXPECT(ask() == CONTROL_DEPOSE);
+}
+
 const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(restarted_primary),
 											 SCENARIO(candidacy),
@@ -523,4 +535,5 @@ const struct scenario standby_scenarios[] = {SCENARIO(starting),
 											 SCENARIO(incomplete_standby),
 											 SCENARIO(unfit_source),
 											 SCENARIO(unchecked_candidate),
+											 SCENARIO(paused_standby),
 											 {0}};

@@ -421,6 +421,10 @@ static void restarted_donor(void)
 	EXPECT(ask() == CONTROL_CLAIM);
 	vote(3, CANDIDACY, END_LSN);
 	EXPECT(ask_after(1000 + TIMEOUT_MS / 2 - 1) != CONTROL_CLAIM && ask_after(1) == CONTROL_CLAIM);
+	start_after_resignation(1, 1, 0);
+	vote(3, CANDIDACY, END_LSN);
+	control->is_paused = true;
+	EXPECT(ask() == CONTROL_CLAIM);
 	/* Node 3 has ended a fetch, and has yet to vote again. */
 	start_after_resignation(1, 1, 0);
 	vote(3, 0, END_LSN);

@@ -209,6 +209,7 @@ struct world
 
 	/* The seed's theme */
 	bool is_calm;
+	bool has_pauses; /* administrators also pause failover, and force transfers */
 	bool is_ruinous; /* the damage may exceed what the cluster tolerates, so only safety is judged */
 	uint32_t faults; /* a bit for each kind */
 	uint32_t fault_interval_ms;
@@ -264,6 +265,7 @@ void oracle_discard(const struct node *node);
 void oracle_restart(struct node *node);
 void oracle_copy(struct node *node);
 void oracle_vote(const struct node *node);
+void oracle_pause(const struct control *before, uint32_t id);
 void oracle_transfer(uint32_t primary_id, uint64_t request_slot);
 void oracle_leases(void);
 

@@ -76,10 +76,6 @@ like($cluster->ctl(@init, '--dry-run'), qr/^0 (?!.*max_worker_processes = )/s, '
 PaxosKV::Cluster::write_lines("$data/postgresql.conf", split /\n/, $settings);
 $cluster->query(1, "SELECT pg_drop_replication_slot('standby')");
 
-$cluster->query(1, "SET client_min_messages = error; CREATE PUBLICATION everything FOR ALL TABLES WITH (publish = 'insert')");
-refuses('a change that would stop subscribers', q{publication "everything".*publish = 'insert',}, @init);
-$cluster->query(1, 'DROP PUBLICATION everything');
-
 $cluster->query(1, 'CREATE ROLE paxoskv_dba; CREATE SCHEMA paxoskv');
 refuses('a schema that the extension needs', 'schema "paxoskv" already exists', @init);
 $cluster->query(1, 'DROP SCHEMA paxoskv');

@@ -11,7 +11,7 @@ use Test::More;
 my $subscriber = PostgreSQL::Test::Cluster->new('subscriber');
 my $has_failover_slots = $subscriber->pg_version >= 17;
 my ($settings) = slurp_file("$ENV{TESTDIR}/docs/reference/physical.md") =~ /^## Change data capture\n.*?((?:^    \S[^\n]*\n)+)/ms;
-my $cluster = PaxosKV::Physical->new(nodes => 3, conf => $has_failover_slots ? $settings : "wal_level = logical\n");
+my $cluster = PaxosKV::Physical->new(nodes => 3, conf => $settings);
 $subscriber->init;
 $subscriber->append_conf('postgresql.conf', "wal_retrieve_retry_interval = 200ms");
 $subscriber->start;
@@ -25,17 +25,11 @@ $subscriber->safe_psql('postgres', "CREATE TABLE t (n int); CREATE SUBSCRIPTION 
 my $rows = "SELECT string_agg(DISTINCT n::text, ' ') FROM t";
 sub arrives { my ($expected, $what) = @_; return ok($subscriber->poll_query_until('postgres', $rows, $expected), $what); }
 
-# A copy of a slot becomes usable only once the original has moved past the moment of its creation.
 sub wait_for_slots
 {
-	my $primary = $cluster->settle;
-	return $cluster->wait_for(
-		'the standbys to have the slot',
-		sub {
-			$cluster->query($primary, 'SELECT pg_current_xact_id(), pg_log_standby_snapshot()');
-			return !grep { $cluster->try($_, "SELECT synced AND NOT temporary FROM pg_replication_slots WHERE slot_name = 'feed'")->{out} ne 't' }
-			  $cluster->standbys;
-		});
+	my $has_copy = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'feed' AND NOT active";
+	$cluster->settle;
+	return $cluster->wait_for('the standbys to have the slot', sub { !grep { $cluster->try($_, $has_copy)->{out} ne 1 } $cluster->standbys });
 }
 
 $cluster->change('INSERT INTO t VALUES (1)');
@@ -51,14 +45,13 @@ if ($has_failover_slots)
 	$cluster->change('CREATE TABLE churn AS SELECT 1 AS n; DELETE FROM churn; CREATE TYPE gone AS ENUM (\'a\'); DROP TYPE gone');
 	ok(eval { $cluster->wait_for('VACUUM', sub { $dead_rows->('churn') == 0 }) }, 'a stalled consumer does not hold back VACUUM of a table');
 
-	my $syncer = $cluster->query(2, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'slotsync worker'");
 	my $dropped = $cluster->query(1, 'SELECT pg_current_xact_id()');
-	$cluster->freeze_asleep(2, $syncer);
+	$cluster->suspend_at(2, 'slot_copies');
 	$subscriber->safe_psql('postgres', 'ALTER SUBSCRIPTION feed ENABLE');
 	my $has_passed = sub { $cluster->query(1, 'SELECT pg_current_xact_id(), pg_log_standby_snapshot()'); $cluster->query($_[0], $horizon) > $dropped };
 	$cluster->wait_for("the slot to advance on node $_", sub { $has_passed->($_) }) for 1, 3;
 	is($dead_rows->('pg_enum'), 1, "a standby's copy of the slot still holds back that of the catalogs");
-	kill 'CONT', $syncer;
+	$cluster->resume(2);
 	ok($cluster->wait_for('VACUUM', sub { $has_passed->(2) && $dead_rows->('pg_enum') == 0 }), '... until it has advanced too');
 }
 

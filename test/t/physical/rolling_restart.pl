@@ -70,6 +70,27 @@ $cluster->wait_for('the reload', sub { $cluster->query($primary, 'SELECT count(p
 like(ctl(\@all, 'restart'), qr/^0 (?!.*restarting node).*moving the primary/s, 'a local change restarts only its node');
 is($_->ask(query('INSERT INTO t VALUES (1) RETURNING current_setting($$work_mem$$)'))->{values}[0], '3MB', '... and sessions on the others go on') for @sessions;
 
+{
+	$primary = $cluster->settle;
+	my ($avoided, $other) = $cluster->standbys;
+	$cluster->query($primary, "SELECT paxos_alter_node($avoided, preference => -1), paxos_alter_node($primary, preference => 1)", database => 'postgres');
+	like(ctl(\@all, qw(settings set default_transaction_read_only on)), qr/^0 /, 'a cluster is made read-only');
+	my ($reader, $writer, $idle) = map { PaxosKV::Wire->new($cluster->node($_), user => 'app', database => 'shop') } $other, $avoided, $avoided;
+	$reader->ask(query('BEGIN; TABLE t'));
+	$writer->ask(query('BEGIN READ WRITE; INSERT INTO t VALUES (2)'));
+	my $run = PaxosKV::Ctl->new($cluster, @all)->start(qw(-d postgres restart --all));
+	sleep 2;
+	is($writer->ask(query('COMMIT'))->{state}, '00000', 'a restart waits for a transaction that has written');
+	$cluster->wait_for('the drain', sub { PaxosKV::Wire->new($cluster->node($other), user => 'app')->login->{message} =~ /about to restart/ });
+	is($reader->ask(query('TABLE t; COMMIT'))->{state}, '00000', '... and a node for the transactions that it relays');
+	like($_->await->{first_error}, qr/^57P01 No transaction was interrupted/, '... whose sessions then end') for $reader, $idle;
+	like(join(' ', PaxosKV::Ctl::finish($run)), qr/^0 All nodes run.*from node $primary to node $other/s, 'the successor is the preferred standby');
+	ok($cluster->wait_for('the primary to return', sub { $cluster->try($primary, 'SELECT pg_is_in_recovery()')->{out} eq 'f' }),
+		'... and the preferences still apply afterwards');
+	like(ctl(\@all, qw(settings reset default_transaction_read_only)), qr/^0 /, 'the cluster is made writable again');
+	$cluster->query($primary, "SELECT paxos_alter_node($_, preference => 0)", database => 'postgres') for $avoided, $primary;
+}
+
 $cluster->settle;
 my $terms = 'SELECT max(timeline_id) FROM pg_control_checkpoint()';
 my $before = $cluster->query($cluster->primary, "CHECKPOINT; $terms");

@@ -139,6 +139,16 @@ is($other->safe_psql('postgres', "SELECT paxos_put('a', 'of the other') > 0"), '
 is($other->safe_psql('postgres', 'SELECT value FROM flagged'), 'of the other', '... behind the same view');
 
 $other->safe_psql('postgres', 'CREATE DATABASE subscriber');
+$cluster->query(1, 'CREATE TABLE notes (note text); CREATE PUBLICATION everything FOR ALL TABLES');
+is($cluster->query(1, "SELECT count(*) FROM pg_publication_tables WHERE schemaname = 'paxoskv'"), 0, 'FOR ALL TABLES lists none of its tables');
+$cluster->query(1, "SELECT pg_create_logical_replication_slot('all', 'pgoutput'); SELECT paxos_put('published', 'no'); INSERT INTO notes VALUES ('yes')");
+is( $cluster->query(
+		1, q{SELECT string_agg(chr(get_byte(data, 0)), '') FROM pg_logical_slot_get_binary_changes('all', NULL, NULL,
+			'proto_version', '1', 'publication_names', 'everything')}),
+	'BRIC',
+	'... and sends none of their changes');
+$cluster->query(1, "SELECT pg_drop_replication_slot('all'); DROP PUBLICATION everything; DROP TABLE notes");
+
 $other->safe_psql('subscriber', 'CREATE SCHEMA paxoskv; CREATE TABLE paxoskv.kv (partition text, key text, value text,'
 	  . ' value_kind smallint, revision bigint, create_revision bigint, written_at timestamptz, hash bytea, PRIMARY KEY (partition, key))');
 $cluster->query(1, 'CREATE PUBLICATION kv FOR TABLE paxoskv.kv');

@@ -46,26 +46,6 @@ static const char *choose_database(struct setup *setup)
 	return named;
 }
 
-/* The extension's tables affect programs that read all tables of the database. */
-static void check_other_readers(struct setup *setup)
-{
-	static const char find_publication[] =
-		"SELECT pubname, concat_ws(', ', CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN "
-		"'update' END,"
-		" CASE WHEN pubdelete THEN 'delete' END, CASE WHEN pubtruncate THEN 'truncate' END), "
-		"pubviaroot::text,"
-		" CASE to_jsonb(p) ->> 'pubgencols' WHEN 's' THEN ', publish_generated_columns = stored' END"
-		" FROM pg_publication AS p WHERE puballtables";
-	const PGresult *row = sql_rows(&setup->local, find_publication);
-
-	if (PQntuples(row) > 0)
-		setup_fail("publication \"%s\" would include paxoskv's own tables, which would stop its subscribers\n"
-				   "HINT:  In one transaction, drop it and create it again FOR TABLES IN SCHEMA, with all "
-				   "your schemas and its present options: "
-				   "WITH (publish = '%s', publish_via_partition_root = %s%s).",
-				   first_value(row), PQgetvalue(row, 0, 1), PQgetvalue(row, 0, 2), PQgetvalue(row, 0, 3));
-}
-
 static void plan_database(struct setup *setup, const char *database)
 {
 	const char *encoding = sql_value(
@@ -84,8 +64,6 @@ static void plan_database(struct setup *setup, const char *database)
 	else if (sql_is_true(&setup->local, "SELECT to_regnamespace('paxoskv') IS NOT NULL"))
 		setup_fail("schema \"paxoskv\" already exists in database \"%s\"\nHINT:  Drop or rename it.",
 				   database);
-	else
-		check_other_readers(setup);
 }
 
 /* ---------------------------------------------------------------- the node */

@@ -18,14 +18,16 @@
 
 static int64_t renew_at;
 static bool has_begun_switchover;
+static bool is_physical;
 
 /* A node is ready if it would count in an election and in a commit.  The primary or leader comes last. */
 static const char nodes[] =
 	"WITH nodes AS MATERIALIZED (SELECT n.node_id, n.voter, c.started_at, c.problem, pending_restart IS NOT "
 	"NULL AS is_pending,"
 	" only_lowers, coalesce(p.state = 'primary', n.node_id = s.primary_id, n.leader) AS is_last, "
-	"is_successor,"
-	" started_at IS NOT NULL AND trouble IS NULL AND coalesce(p.state IN ('primary', 'streaming', 'witness'),"
+	"is_successor, preference,"
+	" started_at IS NOT NULL AND trouble IS NULL AND coalesce(p.state IN ('primary', 'streaming', 'witness', "
+	"'delayed'),"
 	" n.connected AND n.lag_slots <= 1000) AS is_ready, n.self FROM paxoskv.nodes AS n"
 	" JOIN paxoskv.stat_configuration AS c USING (node_id) LEFT JOIN paxoskv.stat_physical AS p USING "
 	"(node_id),"
@@ -140,12 +142,40 @@ static void await_return(struct setup *setup, const char *id, const char *starte
 			   started_at);
 }
 
+/* A node gives the transactions that it relays only a short time.  A long one would fail, as it would make a switchover fail. */
+static void await_writers(struct setup *setup, const char *id)
+{
+	static const char writer[] = "SELECT pid, coalesce($1::timestamptz, now()) FROM pg_stat_activity"
+								 " WHERE backend_type = 'client backend' AND backend_xid IS NOT NULL"
+								 " AND xact_start < coalesce($1::timestamptz, now()) ORDER BY xact_start";
+	const char *since = NULL;
+
+	for (int64_t until = now_ms() + OTHERS_MS;; setup_pause())
+	{
+		struct connection *primary = shared_try_writable(setup);
+		const PGresult *row = primary != NULL ? sql_try(primary, writer, since) : NULL;
+
+		connection_pin(&setup->local, -1);
+		if (PQntuples(row) == 0)
+			return;
+		since = PQgetvalue(row, 0, 1);
+		if (now_ms() >= until)
+			setup_fail("cannot restart node %s, because process %s on the primary has not finished its "
+					   "transaction\nHINT:  Repeat the command when it has; see pg_stat_activity there.",
+					   id, first_value(row));
+		if (now_ms() >= renew_at)
+			(void) try_lock(setup, true);
+	}
+}
+
 /* If the node no longer has that start time, another run of this command has restarted it, and this one only waits. */
 static void restart_node(struct setup *setup, const char *id, const char *started_at, bool lowers)
 {
 	static const char has_gone[] =
 		"SELECT FROM nodes WHERE node_id = $1::int AND started_at IS DISTINCT FROM $2::timestamptz";
 
+	if (is_physical)
+		await_writers(setup, id);
 	await_turn(setup, id);
 	remark(lowers ? "restarting node %s with the lower settings; it accepts no connections until this "
 					"command has promoted it"
@@ -198,14 +228,31 @@ static bool move_primary(struct setup *setup, const char *primary, const char *s
 	}
 }
 
+/* A transfer overrides the preferences until one of them is set. */
+static void restore_preferences(struct setup *setup, const char *id)
+{
+	struct connection *primary = shared_try_writable(setup);
+
+	if (primary == NULL ||
+		sql_try(primary,
+				"SELECT @paxos_alter_node(node_id, preference => preference) FROM paxoskv.nodes"
+				" WHERE node_id = $1::int",
+				id) == NULL)
+		remark("node %s stays the primary regardless of preferences, until you set one with \"paxosctl "
+			   "members alter\"",
+			   id);
+	connection_pin(&setup->local, -1);
+}
+
 /*
  * A former primary restarts by itself.  A standby cannot lower max_connections and its like below the primary's values, unless it accepts no
  * connections.  So the successor restarts that way, and the others can follow once it has been promoted.
  */
 static void switch_over(struct setup *setup, const char *primary, const char *started_at)
 {
-	static const char successors[] = "SELECT node_id, is_pending, self FROM nodes WHERE is_successor AND "
-									 "is_ready ORDER BY is_pending, self, node_id";
+	static const char successors[] =
+		"SELECT node_id, is_pending, self FROM nodes WHERE is_successor AND "
+		"is_ready ORDER BY is_pending, self AND is_pending, preference DESC, self, node_id";
 	const PGresult *row = await_row(setup, successors, NULL, NULL, now_ms() + OTHERS_MS);
 	const char *id = first_value(row);
 	bool lowers = row != NULL && PQgetvalue(row, 0, 1)[0] == 't';
@@ -224,6 +271,7 @@ static void switch_over(struct setup *setup, const char *primary, const char *st
 	has_begun_switchover = true;
 	if (move_primary(setup, primary, id))
 	{
+		restore_preferences(setup, id);
 		await_return(setup, primary, started_at);
 		return;
 	}
@@ -267,13 +315,13 @@ static bool begin(struct setup *setup)
 
 static enum exit_status restart(struct setup *setup)
 {
-	bool is_physical = sql_is_physical(shared_connect(setup));
 	const char *is_due = setup->arguments->option[OPTION_ALL] != NULL ? "true" : "is_pending";
 	const char *last;
 	const char *started_at;
 	const char *left;
 	bool is_last_due;
 
+	is_physical = sql_is_physical(shared_connect(setup));
 	if (!begin(setup))
 		return EXIT_NOT_DONE;
 	last = ask_nodes(setup, "SELECT node_id FROM nodes WHERE is_last", NULL);

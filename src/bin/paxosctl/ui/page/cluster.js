@@ -51,6 +51,7 @@ const VERDICT_TONES = { healthy: "good", degraded: "warn", unavailable: "bad", u
 /** What a member in physical mode does instead of following the primary. @type {Record<string, string | undefined>} */
 const REJOINS = {
 	catching_up: "Catching up",
+	delayed: "Delayed",
 	waiting: "Not streaming",
 	cloning: "Cloning",
 	foreign_data: "Foreign data",
