@@ -8,6 +8,8 @@
 #define REPLACE_SIGNAL_FILE "paxoskv_replace.signal"
 /* U29: at its next start, the server forgets its cluster.  It then forms or joins another, as its configuration says. */
 #define RESET_SIGNAL_FILE "paxoskv_reset.signal"
+/* U29: "paxosctl upgrade" has this file while the new cluster forms, which then keeps the leases.  Backups skip its name. */
+#define UPGRADED_FILE "pgsql_tmp_upgraded"
 /* At its next start, a standby keeps settings that are lower than the primary's, and accepts no connections until it is promoted. */
 #define LOWER_SIGNAL_FILE "paxoskv_lower.signal"
 /* PostgreSQL's default for max_wal_senders and max_replication_slots.  A standby needs one sender, and two and a slot while it clones. */

@@ -8,6 +8,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "base/physical_files.h"
 #include "store/apply/worker.h"
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/policy_rows.h"
@@ -163,12 +164,18 @@ static void end_leases(StringInfo operations)
 	}
 }
 
-static void replace_cluster_keys(StringInfo operations, const List *own_keys)
+static void forget_commits(StringInfo operations)
 {
 	ListCell *cell;
 
 	foreach (cell, keys_of(COMMITS_PARTITION))
 		add_delete(operations, COMMITS_PARTITION, ((Key *) lfirst(cell))->name);
+}
+
+static void replace_cluster_keys(StringInfo operations, const List *own_keys)
+{
+	ListCell *cell;
+
 	foreach (cell, keys_of(MEMBERS_PARTITION))
 	{
 		const Key *key = lfirst(cell);
@@ -194,7 +201,12 @@ void takeover_state(ApplyState *state, const struct paxos_config *config, const 
 	StringInfoData operations;
 
 	initStringInfo(&operations);
-	end_leases(&operations);
+	/* Unlike a backup, an upgraded server has the old cluster's final state, so what that has promised to clients still holds. */
+	if (access(UPGRADED_FILE, F_OK) != 0)
+	{
+		end_leases(&operations);
+		forget_commits(&operations);
+	}
 	replace_cluster_keys(&operations, own_keys);
 	state->applied = config->base.slot;
 	state->config = *config;
