@@ -121,6 +121,8 @@ export async function openPage(browser, url, view, options = {}) {
 	page.press = (name) => page.getByRole("button", { name, exact: true }).last().click();
 	page.sees = (text) => page.getByText(text).first().waitFor();
 	page.show = (name) => page.getByRole("link", { name, exact: true }).click();
+	page.screenshotIfAsked = async (name) =>
+		process.env.SCREENSHOTS && page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png` });
 	page.runSql = async (text, label = "Run") => {
 		await page.getByRole("textbox", { name: "SQL" }).fill(text);
 		await page.press(label);

@@ -149,5 +149,64 @@ test("physical: the console follows a failover", async () => {
 	await page.sees("The present primary restarts");
 	await page.press("Transfer the primary");
 	await page.sees("Node 1 is the primary.");
+	await page.press("Close");
+	assert.deepEqual(page.problems, []);
+});
+
+test("physical: a verdict from before a switchover is not shown beside the new primary", async () => {
+	await verdict("Healthy");
+	await page.show("SQL");
+	await page.runSql("INSERT INTO orders VALUES (0)");
+	await page.show("Cluster");
+	const bystander = await openPage(browser, (await startConsole([], { nodes: [3] })).url, "cluster");
+	// The answer from during the switchover is the last one, as if the following ones were slow.
+	let hasSwitched = false;
+	await bystander.route("**/api/run", async (route) => {
+		if (!route.request().postDataJSON().sql.includes("paxos_health")) return route.continue();
+		if (hasSwitched) await eventually(() => !hasSwitched);
+		const columns = [{ name: "verdict" }, { name: "problem" }];
+		const results = [{ columns, rows: [["unavailable", "The cluster has no primary."]] }];
+		await route.fulfill({ json: { results, notices: [] } });
+	});
+	try {
+		await bystander.sees("The cluster has no primary.");
+		hasSwitched = true;
+		await sql(3, "SELECT paxos_transfer_primary(2)");
+		await bystander.locator('[data-node="2"][data-role="Primary"]').waitFor();
+		assert.doesNotMatch(await bystander.locator("body").innerText(), /has no primary|Unavailable/);
+	} finally {
+		hasSwitched = false;
+		await bystander.unrouteAll({ behavior: "wait" });
+		await bystander.close();
+	}
+});
+
+test("physical: the SQL view follows the primary until a node is chosen, and then names it", async () => {
+	await verdict("Healthy");
+	await page.show("SQL");
+	assert.match(await page.runSql("INSERT INTO orders VALUES (0)"), /Node 2[^]*INSERT 0 1/);
+	await page.getByLabel("Node", { exact: true }).selectOption("3");
+	assert.match(await page.runSql("INSERT INTO orders VALUES (0)"), /HINT: Run this on the primary, node 2/);
+});
+
+test("physical: with a standby down, the hint for a restart says to start it first", async () => {
+	await page.show("Cluster");
+	for (const node of [2, 3]) await sql(node, "ALTER SYSTEM SET shared_buffers = '21MB'", "SELECT pg_reload_conf()");
+	await tool("kill", 1);
+	await page.sees("Node 3 needs a restart");
+	await page.sees('Start node 1 first. Then run "sudo paxosctl restart" on one node');
+	await verdict("Degraded");
+	await page.screenshotIfAsked("restart");
+	assert.equal(await page.getByText("paxosctl restart").count(), 1);
+});
+
+test("physical: with a standby down, a switchover warns of the pause, and reports its success", async () => {
+	await page.press("Make node 3 the primary");
+	await page.sees("the cluster has no quorum while the present primary restarts");
+	await page.press("Transfer the primary");
+	await page.sees("Node 3 is the primary.");
+	await page.screenshotIfAsked("switchover");
+	assert.doesNotMatch(await page.locator("dialog").innerText(), /FATAL|unknown/);
+	assert.equal(await buttons("Transfer the primary"), 0);
 	assert.deepEqual(page.problems, []);
 });

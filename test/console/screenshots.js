@@ -45,6 +45,7 @@ await sql(1, "SELECT paxos_put('limits/cpu', '6')");
 await page.press("Save");
 await save("conflict");
 await page.press("Close");
+await page.press("Discard");
 await page.press("Switch to the dark theme");
 await page.show("SQL");
 await page.runSql("SELECT paxos_put('', 'x')");

@@ -35,7 +35,10 @@
 	"'e'"                                                                                                    \
 	"  AND has_function_privilege(p.oid, 'EXECUTE'))) FROM pg_extension AS e WHERE e.extname = 'paxoskv'"
 
-/* Each query returns one JSON value.  The periods keep an open page below 1% of a core. */
+/*
+ * Each query returns one JSON value.  None may wait for another node, or this one would look silent; page/health.js runs those that do.
+ * The periods keep an open page below 1% of a core.
+ */
 static const struct sample
 {
 	const char *name;
@@ -55,7 +58,6 @@ static const struct sample
 		 "(SELECT * FROM paxoskv.stat_calls WHERE calls > 0)") "))",
 	 false},
 	{"zones", 5000, ROWS_OF("paxoskv.zones"), false},
-	{"configuration", 2000, ROWS_OF("paxoskv.stat_configuration"), false},
 	{"shard", 5000, ROWS_OF("paxoskv.stat_shard"), false},
 	{"successors", 1000, ROWS_OF("paxoskv.read_successors()"), true},
 	{"physical", 1000, ROWS_OF("paxoskv.stat_physical"), true},
@@ -234,7 +236,8 @@ static void publish(struct monitor *monitor, const char *name, json_t *value)
 	pthread_mutex_lock(&node->ui->lock);
 	old = json_object_get(node->samples, name);
 	if (old == NULL || (is_status && (node->trouble != NULL || differs(old, value, "role") ||
-									  differs(old, value, "leader_id") || differs(old, value, "quorum"))))
+									  differs(old, value, "leader_id") || differs(old, value, "primary_id") ||
+									  differs(old, value, "quorum"))))
 		announce(node->ui);
 	json_object_set_new(node->samples, name, value);
 	node->heard_ms = now_ms();

@@ -8,7 +8,7 @@
  *	 user	SQL that the user typed, with an optional "consistency".  Nothing of its session outlasts it.
  *
  * The answer has "results", "notices", "ms" and, after a failure, "error".  "lost" is true if the statement was sent but its
- * outcome is unknown.
+ * outcome is unknown.  "sent" is false if it certainly did not begin.
  */
 #include <poll.h>
 #include <stdlib.h>
@@ -39,6 +39,7 @@ struct run
 	json_t *results;
 	json_t *notices;
 	json_t *error;
+	bool sent;
 	bool lost;
 	json_t *rows; /* of the result that is arriving */
 	json_int_t n_rows;
@@ -285,6 +286,7 @@ static void send_statement(struct run *run, const char *sql, const json_t *param
 	/* SET TRANSACTION READ WRITE fails after the first query.  The extended protocol keeps a statement from following a COMMIT. */
 	if (run->ui->read_only && !prepare_session(run, "BEGIN READ ONLY; SELECT"))
 		return;
+	run->sent = true;
 	if (count > 0 || run->ui->read_only
 			? PQsendQueryParams(run->server, sql, count, NULL, values, NULL, NULL, 0)
 			: PQsendQuery(run->server, sql))
@@ -408,6 +410,6 @@ json_t *statement_run(struct ui *ui, json_t *request, int browser_socket)
 	else
 		run_on_node(&run, node_at(ui, server), kind, sql, params, consistency);
 	json_decref(run.rows);
-	return json_pack("{so so so* sb sI}", "results", run.results, "notices", run.notices, "error", run.error,
-					 "lost", run.lost, "ms", (json_int_t) run.ms);
+	return json_pack("{so so so* sb sb sI}", "results", run.results, "notices", run.notices, "error",
+					 run.error, "sent", run.sent, "lost", run.lost, "ms", (json_int_t) run.ms);
 }

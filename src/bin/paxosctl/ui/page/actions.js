@@ -1,8 +1,8 @@
 // Administrative actions. Each shows the statement that it is going to run, and runs exactly that once it is confirmed.
 
-import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run } from "./api.js";
+import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run, sleep } from "./api.js";
 import { latest } from "./cluster.js";
-import { badge, button, field, h, openDialog, patch, reopen, report, table } from "./dom.js";
+import { badge, button, field, h, openDialog, patch, reopen, report, table, unknownOutcome } from "./dom.js";
 import { count, literal } from "./format.js";
 import { percentDone } from "./picture.js";
 
@@ -12,9 +12,11 @@ import { percentDone } from "./picture.js";
  * @typedef {object} Action
  * @property {string} title also the label of the confirming button
  * @property {string} explanation
+ * @property {string | false} [warning]
  * @property {[label: string, input: HTMLInputElement | HTMLSelectElement][]} [inputs]
  * @property {(schema: string) => string} sql with every argument typed, so that no other role's overload matches better
  * @property {(answer: Answer) => Child} outcome
+ * @property {() => boolean} [isDone] tells from the cluster's state whether it has succeeded, if its answer is lost
  * @property {string} [view] that shows its progress, if that is not the Cluster view
  * @property {() => string} [progress] a sentence on how far it has come
  * @property {() => void} [onChange] called when the statement has ended
@@ -22,6 +24,9 @@ import { percentDone } from "./picture.js";
  * @property {boolean} [outlastsCancel]
  * @property {boolean} [dangerous]
  */
+
+/** How long the cluster's state is watched for the outcome of an action whose answer was lost. */
+const SETTLE_MS = 30000;
 
 /** @param {Action} action */
 function serverFor({ avoid }) {
@@ -39,10 +44,23 @@ function serverFor({ avoid }) {
 function outcomeOf(action, answer, uncertain) {
 	const notices = answer.notices.map((notice) => report(notice, "warn"));
 	if (!answer.error) return [notices, action.outcome(answer)];
-	const warning = {
-		message: `The change may have taken effect, or may still do so. The ${action.view ?? "Cluster"} view shows its progress.`,
-	};
-	return [notices, report(latest.cluster.explain(answer.error)), uncertain && report(warning, "warn")];
+	const error = latest.cluster.explain(answer.error);
+	const message = `the change may have taken effect, or may still do so. The ${action.view ?? "Cluster"} view shows its progress.`;
+	return [notices, uncertain ? unknownOutcome(message, error) : report(error)];
+}
+
+/**
+ * A transfer can end the very session that asked for it.
+ * @param {Action} action
+ * @param {Answer} answer
+ * @param {() => boolean} isStopped
+ * @returns {Promise<Answer>} without its error, if the cluster shows that the action has succeeded
+ */
+async function settle({ isDone }, answer, isStopped) {
+	if (!isDone || !isUnknown(answer)) return answer;
+	for (const until = Date.now() + SETTLE_MS; !isDone(); await sleep(100))
+		if (isStopped() || Date.now() > until) return answer;
+	return { ...answer, notices: [], error: undefined, lost: false };
 }
 
 function snapshotProgress() {
@@ -66,12 +84,13 @@ export function confirmAndRun(action) {
 	const statement = h("pre", {});
 	const outcome = h("div", { class: "stack", role: "status" });
 	const confirm = h("button", { class: action.dangerous ? "danger" : "primary" }, action.title);
-	const close = button("Cancel", () => (running ? cancel(running) : dialog.close()), { autofocus: !action.inputs });
+	const close = button("Cancel", () => (running ? stop() : dialog.close()), { autofocus: !action.inputs });
 	const fields = action.inputs?.map(([label, input]) => field(label, input));
 	const form = h(
 		"form",
 		{ class: "stack" },
 		h("p", {}, action.explanation),
+		action.warning && report({ message: action.warning }, "warn"),
 		fields && h("div", { class: "toolbar" }, fields),
 		statement,
 		outcome,
@@ -79,8 +98,10 @@ export function confirmAndRun(action) {
 	);
 	const dialog = openDialog(action.title, form);
 	let running = 0;
+	let stopped = 0;
 	let uncertain = false;
 
+	const stop = () => cancel((stopped = running));
 	const submit = async () => {
 		const server = serverFor(action);
 		if (!server) return patch(outcome, report({ message: "No node answers." }));
@@ -89,7 +110,8 @@ export function confirmAndRun(action) {
 		patch(close, action.outlastsCancel ? "Stop waiting" : "Cancel");
 		patch(outcome, progressOf(action, server.node_id));
 		const timer = setInterval(() => patch(outcome, progressOf(action, server.node_id)), 500);
-		const answer = await run({ server: server.index, kind: "write", sql: sql(), id: running });
+		const first = await run({ server: server.index, kind: "write", sql: sql(), id: running });
+		const answer = await settle(action, first, () => stopped === running);
 		clearInterval(timer);
 		running = 0;
 		action.onChange?.();
@@ -108,7 +130,7 @@ export function confirmAndRun(action) {
 		event.preventDefault();
 		void submit();
 	});
-	dialog.addEventListener("close", () => running && cancel(running));
+	dialog.addEventListener("close", () => running && stop());
 }
 
 /** @param {string} message */
@@ -122,26 +144,33 @@ export function transferLeader(id) {
 		title: "Transfer leadership",
 		explanation: `Node ${id} becomes the leader. Writes pause for a moment, and none is lost.`,
 		sql: (schema) => `SELECT ${schema}.paxos_transfer_leader(${id}) AS leader;`,
-		outcome: (answer) => success(`Node ${rowsOf(answer)[0].leader} is the leader.`),
+		outcome: () => success(`Node ${id} is the leader.`),
+		isDone: () => latest.cluster.leaderId === id,
 	});
 }
 
 /** @param {number} id */
 export function transferPrimary(id) {
-	const restart = latest.cluster.physical
-		? " The present primary restarts, which ends the connections made directly to it."
-		: "";
+	const voters = latest.cluster.members.filter(({ row }) => row.voter);
+	const others = voters.filter(({ down, primary }) => !down && !primary);
 	confirmAndRun({
 		title: "Transfer the primary",
-		explanation: `Node ${id} becomes the primary. Sessions move there, except for those in paxoskv.pinned_sessions.${restart}`,
+		explanation: `Node ${id} becomes the primary. Sessions move there, except for those in paxoskv.pinned_sessions. The present primary restarts, which ends the connections made directly to it.`,
+		warning:
+			others.length <= voters.length / 2 &&
+			"Too few other voters are up, so the cluster has no quorum while the present primary restarts. Writes pause until it is back.",
 		sql: (schema) => `SELECT ${schema}.paxos_transfer_primary(${id}) AS term;`,
 		outcome: () => success(`Node ${id} is the primary.`),
+		isDone: () => latest.cluster.status?.primary_id === id,
 		outlastsCancel: true,
 	});
 }
 
-/** @param {number} id */
-export function removeNode(id) {
+/**
+ * @param {number} id
+ * @param {Partial<Action>} [wording]
+ */
+export function removeNode(id, wording) {
 	const requestId = newRequestId();
 	confirmAndRun({
 		title: `Remove node ${id}`,
@@ -151,11 +180,21 @@ export function removeNode(id) {
 		avoid: id,
 		outlastsCancel: true,
 		dangerous: true,
+		...wording,
+	});
+}
+
+/** @param {number} id */
+export function withdrawNode(id) {
+	removeNode(id, {
+		title: `Withdraw node ${id}`,
+		explanation: `The cluster stops waiting for node ${id}. If it has joined in the meantime, it is removed.`,
+		outcome: () => success(`Node ${id} was withdrawn.`),
 	});
 }
 
 export function addNode() {
-	const next = Math.max(...latest.cluster.members.map((member) => member.id)) + 1;
+	const next = Math.max(...latest.cluster.members.map((member) => member.id), ...latest.cluster.newcomers) + 1;
 	const id = h("input", { type: "number", min: 1, max: 2147483647, required: true, value: next });
 	const address = h("input", { required: true, placeholder: "db4:7432", spellcheck: "false", autofocus: true });
 	const signal = latest.cluster.physical ? ", and with the file paxoskv_replace.signal in its data directory" : "";

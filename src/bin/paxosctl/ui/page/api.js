@@ -4,7 +4,7 @@
  * @typedef {{severity?: string, sqlstate?: string, message: string, detail?: string, hint?: string,
  *   position?: string, context?: string}} Report
  * @typedef {{tag: string, columns: {name: string, type: number}[], rows: (string | null)[][], count: number}} Result
- * @typedef {{results: Result[], notices: Report[], error?: Report, lost: boolean, ms: number}} Answer
+ * @typedef {{results: Result[], notices: Report[], error?: Report, sent?: boolean, lost: boolean, ms: number}} Answer
  * @typedef {{server: number, kind: "view" | "write" | "user", sql: string, params?: (string | null)[],
  *   id?: number, consistency?: string}} Statement
  * @typedef {Record<string, string>} Row NULL is the empty string.

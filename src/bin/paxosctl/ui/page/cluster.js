@@ -1,6 +1,6 @@
 // Combines what the servers say into one account of the cluster. They can disagree, and some may not answer.
 
-import { canJudge, healthRows } from "./health.js";
+import { canJudge, healthRows, restarts } from "./health.js";
 
 /**
  * @import { Report } from "./api.js"
@@ -28,7 +28,6 @@ import { canJudge, healthRows } from "./health.js";
  *   zones?: {zone: string | null, survives_loss: boolean}[] | {error: Report},
  *   successors?: Succession[] | {error: Report}, pins?: {count?: number | null},
  *   sessions?: {count?: number, relayed?: number, relay_roles?: string, archive_mode?: string},
- *   configuration?: {node_id: number, pending_restart: string | null}[] | {error: Report},
  *   writes?: Writes | {error: Report}, physical?: WalRow[] | {error: Report},
  *   shard?: Shard[] | {error: Report}}} Samples
  * @typedef {{label: string, node_id: number, expected_id: number, tried: boolean, trouble?: string, age_ms: number,
@@ -38,7 +37,7 @@ import { canJudge, healthRows } from "./health.js";
  * @typedef {"" | "good" | "warn" | "bad" | "accent"} Tone
  * @typedef {{id: number, row: NodeRow, server?: Server, status?: Status, role: string, tone: Tone, down: boolean,
  *   primary: boolean, lag: number | null, transfer?: Transfer & {from: number}, succession?: Succession,
- *   wal?: WalRow, host?: string, restart?: string | null}} Member
+ *   wal?: WalRow, host?: string}} Member
  * @typedef {{text: string, tone: Tone, remedy?: string}} Finding
  */
 
@@ -142,10 +141,13 @@ export class Cluster {
 		this.best = this.servers[0]?.live ? this.servers[0] : undefined;
 		/** The server whose verdict is shown. A role may lack the privilege for that. */
 		this.judge = this.servers.find(canJudge);
-		this.verdictRows = this.judge ? healthRows(this.judge) : [];
 		this.session = this.servers.map((server) => server.samples.session).find((session) => session?.functions);
 		this.physical = this.session?.physical === true;
 		this.status = this.servers[0]?.samples.status;
+		const liveIds = this.liveServers().map((server) => server.node_id);
+		/** A verdict from before a change of these would contradict the picture. */
+		this.situation = [this.status?.primary_id, this.status?.leader_id, this.status?.quorum, liveIds].join(" ");
+		this.verdictRows = this.judge ? healthRows(this.judge, this.situation) : [];
 		this.shard = this.servers.map(shardOf).find(Boolean);
 		this.connecting = !this.best && all.some((server) => !server.tried);
 		this.leaderId = this.best && this.status?.quorum ? this.status.leader_id : null;
@@ -153,6 +155,10 @@ export class Cluster {
 		const expected = this.status?.role ? expectedSlot(this.status.chosen_slot) : 0;
 		this.members = (rows ?? []).map((row) => this.#member(row, expected)).sort((a, b) => a.id - b.id);
 		if (this.members.find((member) => member.id === this.leaderId)?.down) this.leaderId = null;
+		/** The IDs of the nodes that are being added, and are no members yet. */
+		this.newcomers = (this.best?.samples.members?.changes ?? [])
+			.filter(({ node_id, wanted }) => wanted && !this.members.some(({ id }) => id === node_id))
+			.map(({ node_id }) => node_id);
 		this.findings = this.#findings();
 	}
 
@@ -170,11 +176,13 @@ export class Cluster {
 
 	/**
 	 * @param {Report} error of a write
-	 * @returns {Report} the same, with the cause if that is a secondary's read-only session
+	 * @param {number | undefined} node that ran it
+	 * @returns {Report} the same, with the cause if that is a standby's read-only session
 	 */
-	explain(error) {
+	explain(error, node = this.writer()?.node_id) {
 		const primary = this.status?.primary_id;
-		if (error.sqlstate !== "25006" || !primary || this.writer()?.node_id === primary) return error;
+		if (error.sqlstate !== "25006" || !primary || node === primary || this.readOnly) return error;
+		if (this.writer()?.node_id === primary) return { ...error, hint: `Run this on the primary, node ${primary}.` };
 		return { ...error, hint: `The console is not connected to the primary, node ${primary}. List it in --host.` };
 	}
 
@@ -231,9 +239,8 @@ export class Cluster {
 		const succession = rowOf(this.judge?.samples.successors, id);
 		const wal = rowOf(this.best?.samples.physical, id);
 		const host = this.physical ? (wal?.sql_address ?? row.address.replace(/:\d+$/, "")) : undefined;
-		const restart = rowOf(this.best?.samples.configuration, id)?.pending_restart;
 		const transfer = wal ? this.#cloneOf(wal) : this.#transferTo(id);
-		const member = { id, row, server, status, primary, lag, succession, wal, host, restart, down: false, transfer };
+		const member = { id, row, server, status, primary, lag, succession, wal, host, down: false, transfer };
 		// The console cannot log in to a server that is installing a clone, or that does not have the cluster's data yet.
 		const rejoin = wal && this.status?.quorum && REJOINS[wal.state];
 		if (rejoin) return { ...member, role: rejoin, tone: "warn", down: !row.connected };
@@ -283,7 +290,7 @@ export class Cluster {
 	 * @param {Member} member
 	 * @returns {Finding[]} what the node's own status and the console's connection add to the verdict
 	 */
-	#memberFindings({ id, row, server, status, down, restart, wal }) {
+	#memberFindings({ id, row, server, status, down, wal }) {
 		const silence = brief(server?.trouble ?? row.trouble ?? "the server does not respond");
 		// In physical mode, the verdict says in its own words why a standby does not stream.
 		const replayError = this.physical && this.judge ? null : status?.replay_error;
@@ -302,17 +309,20 @@ export class Cluster {
 			const text = `The console is not connected to node ${id}, and shows what the others report. List it in --host.`;
 			findings.push({ text: server?.trouble ? `${text} (${server.label}: ${brief(server.trouble)})` : text, tone: "" });
 		}
-		if (restart)
-			findings.push({
-				text: `Node ${id} needs a restart to apply ${restart}.`,
-				remedy: 'Run "paxosctl restart".',
-				tone: "",
-			});
 		for (const other of this.members) {
 			if (other.id > id && !down && !other.down && this.link(id, other.id) === "down")
 				findings.push({ text: `Nodes ${id} and ${other.id} cannot reach each other.`, tone: "warn" });
 		}
 		return findings;
+	}
+
+	/** @returns {Finding[]} one for all pending restarts, because one command does them */
+	#restartFindings() {
+		if (!this.judge || restarts.rows.length === 0) return [];
+		const texts = restarts.rows.map((row) => `Node ${row.node_id} needs a restart to apply ${row.pending_restart}.`);
+		const down = this.members.filter((member) => member.down).map(({ id }) => `node ${id}`);
+		const first = down.length > 0 ? `Start ${down.join(" and ")} first. Then run` : "Run";
+		return [{ text: texts.join(" "), remedy: `${first} "sudo paxosctl restart" on one node's machine.`, tone: "" }];
 	}
 
 	/** @returns {Finding[]} the problems of this cluster's own shard, if there is no verdict to include them */
@@ -335,6 +345,7 @@ export class Cluster {
 			.filter(({ problem }) => problem)
 			.map(({ verdict, problem, remedy }) => ({ text: problem, remedy, tone: VERDICT_TONES[verdict] }));
 		findings.push(...this.#shardFindings(), ...this.members.flatMap((member) => this.#memberFindings(member)));
+		findings.push(...this.#restartFindings());
 		const { members, zones } = this.best?.samples ?? {};
 		for (const { node_id, wanted, waits_for } of members?.changes ?? [])
 			findings.push({

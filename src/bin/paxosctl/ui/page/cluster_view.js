@@ -1,6 +1,6 @@
 // The Cluster view: the picture, the charts, problems in words, and a row for each node.
 
-import { addNode, removeNode, transferLeader, transferPrimary, verify } from "./actions.js";
+import { addNode, removeNode, transferLeader, transferPrimary, verify, withdrawNode } from "./actions.js";
 import { charts } from "./charts.js";
 import { badge, button, card, empty, h, patch, report, table } from "./dom.js";
 import { bytes, count, plural, visible } from "./format.js";
@@ -90,6 +90,14 @@ function nodesCard(cluster) {
 				["Lag", "number"],
 				["Log", "number"],
 			];
+	for (const id of cluster.newcomers) {
+		const withdraw =
+			cluster.may("paxos_remove_node") &&
+			button("Withdraw", () => withdrawNode(id), { "aria-label": `Withdraw node ${id}` });
+		rows.push({
+			cells: [h("b", {}, `Node ${id}`), badge("Not joined yet", "warn"), "–", ...details.map(() => "–"), [withdraw]],
+		});
+	}
 	return card("Nodes", tools, table([["Node"], ["Role"], ["Zone"], ...details, ["Actions", "actions"]], rows));
 }
 

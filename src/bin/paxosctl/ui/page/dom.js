@@ -164,6 +164,16 @@ export function report(fields, tone = "bad") {
 }
 
 /**
+ * Shows an error after which a change may have taken effect. It is no failure, so its text is only the detail.
+ * @param {string} message
+ * @param {Report} error
+ */
+export function unknownOutcome(message, error) {
+	const detail = [error.message.trim(), error.detail].filter(Boolean).join("\n");
+	return report({ message: `The outcome is unknown: ${message}`, detail, hint: error.hint }, "warn");
+}
+
+/**
  * Opens a modal dialog, which leaves the page when it is closed.
  * @param {string} title
  * @param {Children} children

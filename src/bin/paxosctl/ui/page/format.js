@@ -28,12 +28,17 @@ export function bytes(value) {
 	return `${rounded(Number(value) / 1024 ** power)} ${units[power]}`;
 }
 
-/** @param {number} seconds */
+/**
+ * @param {number} seconds
+ * @returns {string} in up to two units, as PostgreSQL also reads an interval
+ */
 export function duration(seconds) {
 	if (seconds < 1) return `${rounded(seconds * 1000)} ms`;
 	if (seconds < 120) return `${Math.round(seconds)} s`;
-	if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
-	return seconds < 172800 ? `${Math.round(seconds / 3600)} h` : `${count(seconds / 86400)} days`;
+	const [large, small, ratio, step] =
+		seconds < 3600 ? ["min", "s", 60, 1] : seconds < 172800 ? ["h", "min", 60, 60] : ["days", "h", 24, 3600];
+	const steps = Math.round(seconds / step);
+	return `${Math.floor(steps / ratio)} ${large}${steps % ratio ? ` ${steps % ratio} ${small}` : ""}`;
 }
 
 /** @param {number} ms since 1970 */

@@ -2,16 +2,16 @@
 
 import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run, sleep } from "./api.js";
 import { latest } from "./cluster.js";
-import { button, download, field, h, openDialog, patch, reopen, report, table, toast } from "./dom.js";
+import { button, download, field, h, openDialog, patch, reopen, report, table, toast, unknownOutcome } from "./dom.js";
 import { bytes, duration, moment, visible } from "./format.js";
+import { longValue, openValue, SHOWN_LENGTH } from "./long_value.js";
 
 /**
  * @import { Answer, Row } from "./api.js"
+ * @import { Children } from "./dom.js"
  * @typedef {{sql: string, params: string[], done: string}} Write the last parameter of "sql" is the request ID
  */
 
-/** A text area takes seconds to lay out megabytes, so only the start of a longer value is shown at first. */
-const PREVIEW_LENGTH = 100000;
 const MAX_FILE_BYTES = 8 * 1024 * 1024;
 const RETRY_MS = 10000;
 const VERSIONS_SHOWN = 20;
@@ -21,16 +21,16 @@ const SEES_LEASES = "paxoskv.may_read('paxoskv:leases'::text, 'key/'::text)";
 const LEASE_OF = "SELECT paxoskv.lease_of($1::text, $2::text) AS lease";
 
 /** @param {string} level */
-function ttlColumn(level) {
+function ttlColumns(level) {
 	const ttl = `${latest.cluster.session?.schema}.paxos_ttl(k.key, k.partition, ${level})`;
-	return `extract(epoch FROM ${ttl}) AS ttl`;
+	return `extract(epoch FROM ${ttl}) AS ttl, extract(epoch FROM now() - k.written_at) AS age`;
 }
 
 /** A key belongs to a lease while it has the revision of the row that attaches it (command/leases.h). */
 function readLocally() {
 	const hasRestrictions = !/^0\.[23]\./.test(latest.cluster.session?.version ?? "");
 	return `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
-		${ttlColumn("'local'::text")}, ${hasRestrictions ? `NOT ${SEES_LEASES}` : "false"} AS lease_hidden,
+		${ttlColumns("'local'::text")}, ${hasRestrictions ? `NOT ${SEES_LEASES}` : "false"} AS lease_hidden,
 		(SELECT l.create_revision FROM paxoskv.kv AS a, paxoskv.kv AS l
 			WHERE a.partition = 'paxoskv:leases' AND a.key ~>=~ 'key/' AND a.key ~<~ 'key0' AND a.revision = k.revision
 				AND a.value = concat(octet_length(k.partition), ':', k.partition, k.key)
@@ -48,7 +48,7 @@ function readFromShards(schema) {
 	const level = "'linearizable'::text";
 	const mayHaveLease = `(paxoskv.owns(${leases}, ''::text) OR NOT paxoskv.owns(k.partition, k.key))`;
 	return `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
-			${ttlColumn(level)}, ${mayHaveLease} AND NOT ${SEES_LEASES} AS lease_hidden,
+			${ttlColumns(level)}, ${mayHaveLease} AND NOT ${SEES_LEASES} AS lease_hidden,
 			CASE WHEN ${mayHaveLease} AND ${SEES_LEASES}
 			THEN (SELECT l.create_revision FROM ${schema}.paxos_prefix('key/'::text, NULL::bigint, ${leases}, ${level}) AS a,
 					${schema}.paxos_get_row('lease/' || split_part(a.key, '/', 2), ${leases}, ${level}) AS l
@@ -128,10 +128,10 @@ class ValueField {
 	 * @param {string} value
 	 * @param {boolean} whole
 	 */
-	show(value, whole = value.length <= PREVIEW_LENGTH) {
+	show(value, whole = value.length <= SHOWN_LENGTH) {
 		this.#original = value;
 		this.#edited = false;
-		this.area.value = whole ? value : value.slice(0, PREVIEW_LENGTH);
+		this.area.value = whole ? value : value.slice(0, SHOWN_LENGTH);
 		this.area.readOnly = !whole || !this.#editable;
 		const mixed = value.includes("\r") && !this.#usesCrlf();
 		patch(
@@ -178,17 +178,15 @@ class KeyEditor {
 	#editable = latest.cluster.may("paxos_txn");
 	#value = new ValueField(this.#editable);
 	#name = h("input", { class: "mono", required: true, spellcheck: "false", autocomplete: "off", autofocus: true });
+	#ttl = h("input", { placeholder: "None: the key never expires", spellcheck: "false", autocomplete: "off" });
+	#ttlField = field("TTL", this.#ttl);
 	#facts = h("p", { class: "muted" });
 	#outcome = h("div", { class: "stack", role: "status" });
 	#controls = h("fieldset", { class: "stack" });
 	#dialog;
-	/** The revision that the user has seen; 0 if the key did not exist. */
-	#revision = "0";
-	/** The number of the key's lease, or the empty string. */
-	#lease = "";
-	/** Why the lease could not be looked up, or the empty string. */
-	#leaseError = "";
-	#hasTtl = false;
+	/** The state of the key that the user has seen, and that the next write expects; null if it did not exist. @type {Row | null} */
+	#row = null;
+	#readAt = 0;
 	/** The last write, if its outcome is unknown. @type {{text: string, requestId: string} | null} */
 	#unsettled = null;
 
@@ -212,6 +210,7 @@ class KeyEditor {
 			this.#facts,
 			field("Value", this.#value.area),
 			this.#value.note,
+			this.#ttlField,
 			this.#outcome,
 			this.#footer(),
 		);
@@ -219,14 +218,45 @@ class KeyEditor {
 		this.#value.show(row?.value ?? "");
 		this.#dialog = openDialog(row ? visible(key, 1024) : "New key", form);
 		this.#dialog.addEventListener("cancel", (event) => {
-			if (this.#value.value === (row?.value ?? "") || this.#controls.disabled) return;
-			event.preventDefault();
-			patch(this.#outcome, report({ message: "The value is not saved. Close discards it." }, "warn"));
+			if (!this.#controls.disabled && this.#askToDiscard()) event.preventDefault();
+		});
+		// What a conflict has revealed applies only to that name.
+		this.#name.addEventListener("input", () => {
+			this.#adopt(null);
+			this.#say();
 		});
 		form.addEventListener("submit", (event) => {
 			event.preventDefault();
 			void this.#save();
 		});
+	}
+
+	get isUnsaved() {
+		return this.#dialog.open && this.#value.value !== (this.#row?.value ?? "");
+	}
+
+	/** @param {Children} children */
+	#say(...children) {
+		patch(this.#outcome, children);
+		for (const element of [this.#outcome.querySelector("mark"), this.#outcome])
+			element?.scrollIntoView({ block: "nearest" });
+	}
+
+	/** @returns {boolean} whether there is an edit to ask about */
+	#askToDiscard() {
+		if (!this.isUnsaved) return false;
+		const message = this.#unsettled ? "The value may not have been saved." : "The value is not saved.";
+		const discard = button("Discard", () => this.#dialog.close(), { class: "danger" });
+		this.#say(
+			report({ message }, "warn"),
+			h(
+				"div",
+				{ class: "toolbar" },
+				discard,
+				button("Keep editing", () => this.#say()),
+			),
+		);
+		return true;
 	}
 
 	get #currentKey() {
@@ -237,7 +267,7 @@ class KeyEditor {
 		const picker = h("input", { type: "file", hidden: true });
 		picker.addEventListener("change", () => {
 			const file = picker.files?.[0];
-			if (file) void this.#value.load(file).then((message) => patch(this.#outcome, message && report({ message })));
+			if (file) void this.#value.load(file).then((message) => this.#say(message && report({ message })));
 			picker.value = "";
 		});
 		const exists = this.#key !== null;
@@ -249,20 +279,21 @@ class KeyEditor {
 			exists && button("History", () => this.#showHistory()),
 			this.#editable && [picker, button("Load file", () => picker.click())],
 			h("span", { class: "grow" }),
-			button("Close", () => this.#dialog.close()),
+			button("Close", () => this.#askToDiscard() || this.#dialog.close()),
 			this.#editable && h("button", { class: "primary" }, exists ? "Save" : "Create"),
 		);
 	}
 
-	/** @param {Row | null} row the state of the key that the next write expects */
+	/** @param {Row | null} row */
 	#adopt(row) {
-		this.#revision = row?.revision ?? "0";
-		this.#lease = row?.lease ?? "";
-		this.#leaseError = row?.lease_error ?? "";
-		this.#hasTtl = Boolean(row?.ttl);
+		this.#row = row;
+		this.#readAt = Date.now();
+		this.#ttlField.hidden = true;
+		this.#ttl.value = "";
 		const facts = row ? [bytes(row.bytes), `revision ${row.revision}`, `written ${moment(row.written)}`] : [];
-		if (this.#lease) facts.push(`ends with lease ${this.#lease}`);
-		if (row?.ttl) facts.push(`expires in ${duration(Number(row.ttl))}`);
+		if (row?.lease) facts.push(`ends with lease ${row.lease}`);
+		if (row?.ttl)
+			facts.push(`expires in ${duration(Number(row.ttl))}, at ${moment(String(Date.now() / 1000 + Number(row.ttl)))}`);
 		patch(this.#facts, [`Partition ${visible(this.#partition)}`, ...facts].join(" · "));
 	}
 
@@ -276,33 +307,56 @@ class KeyEditor {
 		const key = `"key": ${JSON.stringify(this.#currentKey)}, "partition": ${JSON.stringify(this.#partition)}`;
 		return {
 			sql: `SELECT (${latest.cluster.session?.schema}.paxos_txn($1::jsonb, $2::jsonb, '[]'::jsonb, $3::text) -> 'succeeded')::boolean AS done`,
-			params: [`[{${key}, "revision": ${this.#revision}}]`, `[{${key}, ${operation}}]`],
+			params: [`[{${key}, "revision": ${this.#row?.revision ?? 0}}]`, `[{${key}, ${operation}}]`],
 			done,
 		};
 	}
 
-	async #showHistory() {
-		const sql = `SELECT revision, extract(epoch FROM changed_at) AS changed, role, kind, left(value, 2000) AS value
-			FROM ${latest.cluster.session?.schema}.paxos_history($2::text, partition => $1::text, consistency => 'linearizable'::text) AS h
-			ORDER BY h.revision DESC LIMIT ${VERSIONS_SHOWN}`;
+	/**
+	 * @param {string} columns
+	 * @param {string} rest of the query, in which the key's versions are "h"
+	 */
+	#readHistory(columns, rest) {
+		const sql = `SELECT ${columns} FROM ${latest.cluster.session?.schema}.paxos_history($2::text, partition => $1::text,
+			consistency => 'linearizable'::text) AS h ${rest}`;
 		const server = (latest.cluster.best ?? latest.cluster.servers[0]).index;
-		const answer = await run({ server, kind: "view", sql, params: [this.#partition, this.#currentKey] });
-		const rows = rowsOf(answer).map((row) => ({
-			cells: [row.revision, moment(row.changed), row.role, row.kind === "put" ? visible(row.value) : `(${row.kind})`],
-		}));
-		const versions = table([["Revision"], ["Changed"], ["Role"], ["Value", "mono"]], rows);
-		patch(this.#outcome, answer.error ? report(answer.error, "warn") : versions);
+		return run({ server, kind: "view", sql, params: [this.#partition, this.#currentKey] });
+	}
+
+	/** @param {string} revision */
+	async #openVersion(revision) {
+		const answer = await this.#readHistory("value", `WHERE h.revision = ${BigInt(revision)} AND kind = 'put'`);
+		const version = rowsOf(answer).at(0);
+		if (version) openValue(`Revision ${revision}`, version.value);
+		else this.#say(report(answer.error ?? { message: "This version is no longer kept." }, "warn"));
+	}
+
+	async #showHistory() {
+		const answer = await this.#readHistory(
+			"revision, extract(epoch FROM changed_at) AS changed, role, kind, left(value, 201) AS value",
+			`ORDER BY h.revision DESC LIMIT ${VERSIONS_SHOWN + 1}`,
+		);
+		const rows = rowsOf(answer).map(({ revision, changed, role, kind, value }) => {
+			const open = button(visible(value) || "(empty)", () => this.#openVersion(revision), { class: "link" });
+			return { cells: [revision, moment(changed), visible(role), kind === "put" ? open : `(${kind})`] };
+		});
+		const versions = table(
+			[["Revision"], ["Changed"], ["Role"], ["Value", "mono fill"]],
+			rows.slice(0, VERSIONS_SHOWN),
+		);
+		const more = rows.length > VERSIONS_SHOWN && h("p", { class: "muted" }, "paxos_history() has the older versions.");
+		this.#say(answer.error ? report(answer.error, "warn") : [versions, more]);
 	}
 
 	/** A plain put would remove the key's TTL or detach it from its lease, and so make it permanent. */
 	#save() {
-		if (this.#leaseError) {
+		if (this.#row?.lease_error) {
 			const message = "Could not find out whether this key has a lease. Nothing was written.";
 			const hint = "Open the key again. The lookup needs the role paxoskv_writer.";
-			return patch(this.#outcome, report({ message, detail: this.#leaseError, hint }));
+			return this.#say(report({ message, detail: this.#row.lease_error, hint }));
 		}
-		const ttl = this.#hasTtl ? ', "ttl": "keep"' : "";
-		const ending = this.#lease ? `, "lease": ${this.#lease}` : ttl;
+		const ttl = this.#row?.ttl ? "keep" : this.#ttl.value.trim();
+		const ending = this.#row?.lease ? `, "lease": ${this.#row.lease}` : ttl && `, "ttl": ${JSON.stringify(ttl)}`;
 		return this.#write(
 			this.#conditional(`"op": "put", "value": ${JSON.stringify(this.#value.value)}${ending}`, "Saved"),
 		);
@@ -314,9 +368,9 @@ class KeyEditor {
 			"div",
 			{ class: "toolbar" },
 			button("Delete key", () => this.#write(write), { class: "danger" }),
-			button("Keep it", () => patch(this.#outcome)),
+			button("Keep it", () => this.#say()),
 		);
-		patch(this.#outcome, report({ message: "Delete this key on all nodes? This cannot be undone." }, "warn"), choices);
+		this.#say(report({ message: "Delete this key on all nodes? This cannot be undone." }, "warn"), choices);
 	}
 
 	/** @param {Write} write */
@@ -324,13 +378,14 @@ class KeyEditor {
 		const text = JSON.stringify(write.params);
 		const repeated = this.#unsettled?.text === text ? this.#unsettled : null;
 		this.#controls.disabled = true;
-		patch(this.#outcome, report({ message: "Writing…" }, ""));
+		this.#say(report({ message: "Writing…" }, ""));
 		const requestId = repeated?.requestId ?? (await fetchRequestId());
 		const answer = await submit(write, requestId, repeated !== null);
 		this.#unsettled = answer.lost ? { text, requestId } : null;
 		if (answer.error) {
-			const message = `The outcome is unknown: the write may have been applied. It is safe to try again (request ID ${requestId}).`;
-			patch(this.#outcome, answer.lost && report({ message }, "warn"), report(latest.cluster.explain(answer.error)));
+			const message = `the write may have been applied. It is safe to try again (request ID ${requestId}).`;
+			const error = latest.cluster.explain(answer.error);
+			this.#say(answer.lost ? unknownOutcome(message, error) : report(error));
 			// The dialog may have been closed while the write was under way.
 			if (!this.#dialog.open) reopen(this.#dialog);
 		} else if (rowsOf(answer)[0].done === "t") {
@@ -341,18 +396,32 @@ class KeyEditor {
 		this.#onChange();
 	}
 
+	/** @param {Row | null} row the key's present state */
+	#describeConflict(row) {
+		const seen = this.#row;
+		if (row) return `Somebody else ${seen ? "changed" : "created"} this key first (revision ${row.revision}).`;
+		if (seen?.lease) return `Lease ${seen.lease} has ended, or somebody else deleted this key.`;
+		// The TTL was read a moment before its answer arrived.
+		const hasExpired = seen?.ttl && (Date.now() - this.#readAt) / 1000 > Number(seen.ttl) - 1;
+		return hasExpired ? "This key has expired." : "Somebody else deleted this key first.";
+	}
+
 	/** The node that refused the write has applied whatever preceded it, so the other value is read there. */
 	async #showConflict() {
-		if (!this.#dialog.open) return toast("Nothing was written, because somebody else changed the key first.");
-		const answer = await read(this.#partition, this.#currentKey, this.#sharded, latest.cluster.writer()?.index);
-		const { row } = answer;
-		const verb = this.#revision === "0" ? "created" : row || answer.error ? "changed" : "deleted";
-		const message = `Somebody else ${verb} this key first${row ? ` (revision ${row.revision})` : ""}. Nothing was written.`;
+		if (!this.#dialog.open) return toast("Nothing was written, because the key has changed.");
+		const { row, error } = await read(this.#partition, this.#currentKey, this.#sharded, latest.cluster.writer()?.index);
+		if (error)
+			return this.#say(report({ message: "Nothing was written, because the key has changed." }, "warn"), report(error));
+		const seen = this.#row;
 		/** @param {boolean} discard */
 		const resolve = (discard) => {
 			this.#adopt(row);
 			if (discard) this.#value.show(row?.value ?? "");
-			patch(this.#outcome, !discard && report({ message: "Saving now replaces their change." }, ""));
+			// A key that was meant to end must not return as a permanent one unnoticed.
+			this.#ttlField.hidden = Boolean(row) || !(seen?.ttl || seen?.lease);
+			if (!row && seen?.ttl) this.#ttl.value = duration(Math.max(1, Number(seen.ttl) + Number(seen.age)));
+			const creates = `Saving now creates the key again${seen?.lease ? ", without a lease" : ""}.`;
+			this.#say(!discard && report({ message: row ? "Saving now replaces their change." : creates }, ""));
 			this.#value.area.focus();
 		};
 		const choices = h(
@@ -361,14 +430,17 @@ class KeyEditor {
 			row && button("Use their value", () => resolve(true)),
 			button("Keep my value", () => resolve(false)),
 		);
-		patch(
-			this.#outcome,
-			report({ message }, "warn"),
-			row && field("Their value", h("pre", {}, row.value.slice(0, 2000))),
-			answer.error ? report(answer.error) : choices,
+		this.#say(
+			report({ message: `${this.#describeConflict(row)} Nothing was written.` }, "warn"),
+			row && h("div", { class: "field" }, h("span", {}, "Their value"), longValue(row.value, seen?.value)),
+			choices,
 		);
 	}
 }
+
+/** @type {KeyEditor | undefined} */
+let editor;
+addEventListener("beforeunload", (event) => editor?.isUnsaved && event.preventDefault());
 
 /**
  * @param {string} partition
@@ -382,7 +454,7 @@ export async function openKey(partition, key, sharded, onChange) {
 	if (document.querySelector("dialog")) return; // a double click
 	if (answer.error) toast(`Could not read the key: ${answer.error.message}`);
 	else if (!row) toast("This key has been deleted.");
-	else new KeyEditor(partition, key, row, sharded, onChange);
+	else editor = new KeyEditor(partition, key, row, sharded, onChange);
 }
 
 /**
@@ -392,5 +464,5 @@ export async function openKey(partition, key, sharded, onChange) {
  * @param {() => void} onChange
  */
 export function createKey(partition, prefix, sharded, onChange) {
-	new KeyEditor(partition, prefix, null, sharded, onChange);
+	editor = new KeyEditor(partition, prefix, null, sharded, onChange);
 }

@@ -16,6 +16,8 @@ import { loadPolicy, policyLine, readablePolicyViews } from "./partition_policy.
 
 const PAGE_ROWS = 50;
 const HIGHLIGHT_MS = 2000;
+const [FOLDER_STEPS, SHOWN_FOLDERS, SHOWN_PARTITIONS] = [60, 16, 8];
+const PLACE_KEY = "paxoskv.place";
 
 /**
  * Returns a subquery for the first keys of partition $1 from "start" up to $3. The table has only the keys of this node's shard,
@@ -43,7 +45,7 @@ function pageQuery(sharded) {
 }
 
 /**
- * Skips through the index, with one probe for each folder.
+ * Skips through the index, with one probe for each folder. A row without a folder says that there may be more.
  * @param {boolean} sharded
  */
 function foldersQuery(sharded) {
@@ -52,8 +54,8 @@ function foldersQuery(sharded) {
 			SELECT $2 || s.name || '/', coalesce($2 || s.name || '0', k.key || chr(1)), steps + 1
 			FROM f, LATERAL ${firstKeys("f.next", 1, sharded && "local")} AS k,
 				substring(substr(k.key, length($2) + 1) FROM '^([^/]*)/') AS s (name)
-			WHERE steps < 60)
-		SELECT folder FROM f WHERE folder IS NOT NULL LIMIT 16`;
+			WHERE steps < ${FOLDER_STEPS})
+		SELECT folder FROM f WHERE folder IS NOT NULL OR steps = ${FOLDER_STEPS} LIMIT ${SHOWN_FOLDERS + 1}`;
 }
 
 // This skips through the index too.
@@ -82,11 +84,14 @@ async function hasShards(query, { samples: { shard, session } }) {
  * @param {(string | null)[]} range the partition, the prefix and its end
  */
 async function loadOutline(query, sharded, range) {
+	const begunAt = Date.now();
 	const folders = await query(foldersQuery(sharded), range).catch(() => []);
 	const elsewhere = latest.cluster.shard ? await query(PARTITIONS_OF_SHARDS).catch(() => []) : [];
 	const partitions = new Set([...(await query(PARTITIONS)), ...elsewhere].map((row) => row.name));
 	const views = await readablePolicyViews(query);
-	return { folders: folders.map((row) => row.folder), partitions: [...partitions], views, at: Date.now() };
+	// Each probe can go to another shard, so the pause grows with the time that they took.
+	const dueAt = sharded ? Date.now() + Math.min(30000, 50 * (Date.now() - begunAt)) : 0;
+	return { folders: folders.map((row) => row.folder), partitions: [...partitions], views, dueAt };
 }
 
 /**
@@ -124,7 +129,7 @@ class NameInput {
 }
 
 class KeyBrowser {
-	partition = new NameInput({ value: "default", list: "partitions" });
+	partition = new NameInput({ list: "partitions" });
 	prefix = new NameInput({ type: "search", placeholder: "All keys" });
 	partitions = h("datalist", { id: "partitions" });
 	live = new LiveQuery({
@@ -139,8 +144,13 @@ class KeyBrowser {
 	#starts = [];
 	/** Each shown key's revision, and when the page saw it change. @type {Map<string, {revision: string, changedAt: number}> | null} */
 	#seen = null;
-	/** @type {{folders: string[], partitions: string[], views: string[], at: number}} */
-	#outline = { folders: [], partitions: [], views: [], at: 0 };
+	/** @type {{folders: string[], partitions: string[], views: string[], dueAt: number}} */
+	#outline = { folders: [], partitions: [], views: [], dueAt: 0 };
+
+	constructor() {
+		const place = /** @type {string[]} */ (JSON.parse(sessionStorage.getItem(PLACE_KEY) ?? '["default", ""]'));
+		[this.partition.value, this.prefix.value] = place;
+	}
 
 	/**
 	 * @param {string[]} starts
@@ -148,7 +158,8 @@ class KeyBrowser {
 	 */
 	go(starts, prefix) {
 		if (prefix !== undefined) this.prefix.value = prefix;
-		if (starts.length === 0) this.#outline.at = 0;
+		sessionStorage.setItem(PLACE_KEY, JSON.stringify([this.partition.value, this.prefix.value]));
+		if (starts.length === 0) this.#outline.dueAt = 0;
 		this.#starts = starts;
 		this.#seen = null;
 		this.live.reload();
@@ -176,7 +187,7 @@ class KeyBrowser {
 				);
 			};
 		}
-		const isOld = Date.now() - this.#outline.at > 30000;
+		const isOld = Date.now() > this.#outline.dueAt;
 		const outline = isOld ? await loadOutline(query, sharded, [partition, prefix, endOf(prefix)]) : this.#outline;
 		const policy = await loadPolicy(query, outline.views, partition);
 		return () => {
@@ -194,7 +205,8 @@ class KeyBrowser {
 	#folders(prefix) {
 		const parent = prefix.replace(/[^/]*\/?$/, "");
 		const { folders, partitions } = this.#outline;
-		const others = prefix ? [] : partitions.filter((name) => name !== (this.partition.value || "default")).slice(0, 8);
+		const others = prefix ? [] : partitions.filter((name) => name !== (this.partition.value || "default"));
+		const shown = folders.filter(Boolean).slice(0, SHOWN_FOLDERS);
 		/** @param {string} name */
 		const choose = (name) => {
 			this.partition.value = name;
@@ -204,9 +216,13 @@ class KeyBrowser {
 			"div",
 			{ class: "chips" },
 			prefix && button(`↑ ${visible(parent, 40) || "All keys"}`, () => this.go([], parent)),
-			folders.map((folder) => button(visible(folder, 40), () => this.go([], folder), { class: "mono" })),
+			shown.map((folder) => button(visible(folder, 40), () => this.go([], folder), { class: "mono" })),
+			shown.length > 0 &&
+				shown.length < folders.length &&
+				h("span", { title: "Type a prefix to find other folders." }, "…"),
 			others.length > 0 && h("span", { class: "muted" }, "Other partitions"),
-			others.map((name) => button(visible(name, 40), () => choose(name), { class: "mono" })),
+			others.slice(0, SHOWN_PARTITIONS).map((name) => button(visible(name, 40), () => choose(name), { class: "mono" })),
+			others.length > SHOWN_PARTITIONS && h("span", { title: "The Partition field suggests more." }, "…"),
 		);
 	}
 

@@ -1,7 +1,7 @@
 // The view of locks and leases. The cluster knows the queues; only a holder's own node knows its session.
 
 import { latest } from "./cluster.js";
-import { badge, card, empty, h, table } from "./dom.js";
+import { badge, card, empty, h, patch, table } from "./dom.js";
 import { count, duration, moment, visible } from "./format.js";
 import { LiveQuery } from "./live_query.js";
 
@@ -15,7 +15,8 @@ const MAX_ROWS = 200;
 
 // Locks sort first, each with its queue in order. The limit applies to both kinds separately.
 const LEASES = `SELECT * FROM (
-		SELECT lease, lock, node_id, extract(epoch FROM ttl) AS ttl, keys, extract(epoch FROM renewed_at) AS renewed,
+		SELECT lease, lock, node_id, extract(epoch FROM ttl) AS ttl, keys, 
+			extract(epoch FROM least(renewed_at - now() + ttl, ttl)) AS remaining,
 			lock IS NOT NULL AS is_lock, count(*) OVER (PARTITION BY lock IS NULL) AS total,
 			row_number() OVER (PARTITION BY lock IS NULL ORDER BY lock, lease) AS number
 		FROM paxoskv.leases) AS l
@@ -53,9 +54,18 @@ function owner(lease, session) {
 	return [visible(session.usename + application), h("span", { class: "muted" }, ` ${where}`)];
 }
 
+/** @param {number} end in milliseconds since 1970; a failover can extend a lease beyond that */
+function timeLeft(end) {
+	return end - Date.now() >= 1000 ? `in ${duration((end - Date.now()) / 1000)}` : "any moment now";
+}
+
 /** @param {Row} lease */
-function lifetime({ node_id, ttl, renewed }) {
-	return node_id ? "with its session" : `TTL ${duration(Number(ttl))}, renewed ${moment(renewed)}`;
+function lifetime({ node_id, ttl, end }) {
+	if (node_id) return "with its session";
+	return [
+		h("span", { "data-end": end }, timeLeft(Number(end))),
+		h("span", { class: "muted" }, ` (TTL ${duration(Number(ttl))})`),
+	];
 }
 
 /** @param {Row[]} rows */
@@ -136,6 +146,8 @@ async function load(query) {
 				"This console is connected to a shard that does not serve them. To see them, start one on the first shard's nodes.",
 			);
 	const rows = await query(LEASES);
+	// The browser's clock may be wrong, so it only measures the time since the query.
+	for (const row of rows) row.end = String(Date.now() + 1000 * Number(row.remaining));
 	const sessions = await findSessions(query, rows);
 	return () => [
 		h("h3", { class: "section" }, "Locks"),
@@ -154,5 +166,10 @@ async function load(query) {
 /** @returns {View} */
 export function locksView() {
 	const live = new LiveQuery({ what: "locks and leases", role: "paxoskv_monitor", periodMs: 1000, load });
-	return { element: card("Locks and leases", live.freshness, live.body), update: () => live.update() };
+	const update = () => {
+		live.update();
+		for (const span of live.body.querySelectorAll("[data-end]"))
+			patch(span, timeLeft(Number(span.getAttribute("data-end"))));
+	};
+	return { element: card("Locks and leases", live.freshness, live.body), update };
 }

@@ -73,13 +73,13 @@ function draw() {
 
 /** A hidden tab asks for nothing: it would load the cluster, and use up the browser's six connections. */
 async function follow() {
+	/** @type {State} */
+	let state;
 	for (let seen = -1; ;) {
 		if (document.hidden) {
 			await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
 			seen = -1;
 		}
-		/** @type {State} */
-		let state;
 		try {
 			state = /** @type {State} */ (await call("state", { seen }));
 		} catch (error) {
@@ -92,7 +92,11 @@ async function follow() {
 		seen = state.generation;
 		latest.cluster = new Cluster(state);
 		if (latest.cluster.best) currentAt = Date.now();
-		if (latest.cluster.judge) void refreshHealth(latest.cluster.judge);
+		void refreshHealth(latest.cluster).then((isNew) => {
+			if (!isNew) return;
+			latest.cluster = new Cluster(state);
+			draw();
+		});
 		recordCalls(latest.cluster);
 		draw();
 	}

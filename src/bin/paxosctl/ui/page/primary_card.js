@@ -63,7 +63,9 @@ export function failoverCells(member) {
 /** @param {Cluster} cluster */
 export function primaryCard(cluster) {
 	const { members, status } = cluster;
-	const successors = members.filter(({ primary, succession }) => !primary && succession?.obstacle === null);
+	const successors = members.filter(
+		({ primary, down, succession }) => !primary && !down && succession?.obstacle === null,
+	);
 	const otherwise = members.some(({ succession }) => succession) ? "None" : "Unknown";
 	const host = members.find(({ primary }) => primary)?.host;
 	return card(

@@ -1,8 +1,9 @@
 // Shows the answer to a user's SQL, and turns a result into CSV.
 
 import { isUnknown } from "./api.js";
-import { button, download, h, openDialog, patch, report, table } from "./dom.js";
+import { button, download, h, patch, report, table, unknownOutcome } from "./dom.js";
 import { count, plural, visible } from "./format.js";
+import { openValue } from "./long_value.js";
 
 /**
  * @import { Answer, Result } from "./api.js"
@@ -42,17 +43,7 @@ function toCsv({ columns, rows }) {
 function cell(value, column) {
 	if (value === null) return h("i", { class: "muted" }, "NULL");
 	if (value.length <= CELL_LENGTH && !value.includes("\n")) return visible(value);
-	const showAll = () => {
-		const footer = h(
-			"footer",
-			{},
-			button("Download", () => download("value.txt", value)),
-			button("Close", () => dialog.close()),
-		);
-		const text = value.length > 100000 ? `${value.slice(0, 100000)}…` : value;
-		const dialog = openDialog(column, h("div", { class: "stack" }, h("pre", { tabindex: 0 }, text), footer));
-	};
-	return button(visible(value, CELL_LENGTH), showAll, { class: "link" });
+	return button(visible(value, CELL_LENGTH), () => openValue(column, value), { class: "link" });
 }
 
 /** @param {Result} result */
@@ -111,16 +102,16 @@ export function showAnswer(answer, sql) {
 	const { results, notices, error } = answer;
 	// Class 42 is an error in the statement's text, so it did not begin. Other errors can follow a key write in the same statement.
 	const mayHaveWritten =
-		results.length > 0 || (/paxos_/i.test(sql) && !/^(42|25006|08001)/.test(error?.sqlstate ?? ""));
-	const unknown = { message: "The outcome is unknown: if the statement writes, it may have taken effect." };
+		results.length > 0 || (answer.sent && /paxos_/i.test(sql) && !/^(42|25006)/.test(error?.sqlstate ?? ""));
+	const unknown = isUnknown(answer);
 	const partial = {
 		message: "The error rolled back uncommitted changes to tables. By default, earlier writes to keys remain.",
 	};
 	return [
 		notices.map((notice) => report(notice, notice.severity === "WARNING" ? "warn" : "")),
 		results.map(resultTable),
-		error && report(error),
+		error && (unknown ? unknownOutcome("if the statement writes, it may have taken effect.", error) : report(error)),
 		error?.position && pointer(sql, Number(error.position)),
-		isUnknown(answer) ? report(unknown, "warn") : error && mayHaveWritten && report(partial, "warn"),
+		error && !unknown && mayHaveWritten && report(partial, "warn"),
 	];
 }

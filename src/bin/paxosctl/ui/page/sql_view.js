@@ -75,11 +75,20 @@ class SqlRunner {
 	#cancel = button("Cancel", () => cancel(this.#running), { disabled: true });
 	buttons = [this.#runOne, this.#runAll, this.#cancel];
 	#running = 0;
+	/** Until the user chooses a node, the view follows the primary. */
+	followsPrimary = true;
+	/** The editor's text when it was last run or recalled. */
+	#keptText = "";
+
+	get hasDraft() {
+		return this.editor.value.trim() !== "" && this.editor.value !== this.#keptText;
+	}
 
 	/** @param {Cluster} cluster */
 	listNodes(cluster) {
 		// A node that stops answering stays selected. Moving to another one silently could run a statement in the wrong place.
-		const chosen = this.node.value || String(cluster.writer()?.node_id ?? "");
+		const primary = this.followsPrimary && cluster.writer()?.node_id === cluster.status?.primary_id;
+		const chosen = (!primary && this.node.value) || String(cluster.writer()?.node_id ?? "");
 		const live = cluster.liveServers().map((server) => server.node_id);
 		const ids = [...new Set([...live, ...cluster.members.map((member) => member.id), Number(chosen)])].filter(Boolean);
 		/** @param {number} id */
@@ -101,7 +110,9 @@ class SqlRunner {
 	drawHistory() {
 		/** @param {string} sql */
 		const recall = (sql) => {
-			this.editor.value = sql;
+			if (this.hasDraft) remember(this.editor.value);
+			this.editor.value = this.#keptText = sql;
+			this.drawHistory();
 			this.editor.focus();
 		};
 		const entries = history().length > 0 ? history() : EXAMPLES;
@@ -131,6 +142,7 @@ class SqlRunner {
 		/** @type {Answer[]} */
 		const answers = [];
 		remember(sql);
+		if (sql === value.trim()) this.#keptText = value;
 		this.drawHistory();
 		this.#setRunning(newStatementId());
 		this.editor.focus();
@@ -162,10 +174,11 @@ class SqlRunner {
 	 * @param {Server} server
 	 * @param {string} sql
 	 */
-	#runOn(server, sql) {
+	async #runOn(server, sql) {
 		// A role that may not call paxos_sync() can only read the node's copy as it is.
 		const consistency = this.consistency.disabled ? "local" : this.consistency.value;
-		return run({ server: server.index, kind: "user", sql, consistency, id: this.#running });
+		const answer = await run({ server: server.index, kind: "user", sql, consistency, id: this.#running });
+		return { ...answer, error: answer.error && latest.cluster.explain(answer.error, server.node_id) };
 	}
 }
 
@@ -191,6 +204,8 @@ export function sqlView() {
 	editor.addEventListener("keydown", (event) => {
 		if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) void runner.start(false);
 	});
+	node.addEventListener("change", () => (runner.followsPrimary = false));
+	addEventListener("beforeunload", (event) => runner.hasDraft && event.preventDefault());
 	runner.drawHistory();
 	return {
 		element: h("div", { class: "stack" }, top, runner.verdict, runner.answers),
