@@ -133,6 +133,26 @@ COMMENT ON FUNCTION @extschema@.paxos_set_failover(boolean) IS 'pauses or resume
 REVOKE ALL ON FUNCTION @extschema@.paxos_transfer_primary(integer, boolean), @extschema@.paxos_set_failover(boolean) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION @extschema@.paxos_transfer_primary(integer, boolean), @extschema@.paxos_set_failover(boolean) TO paxoskv_admin;
 
+-- ---------------------------------------------------------------- the shared configuration
+
+DROP FUNCTION paxoskv.configure(text[], text[], bigint);
+
+CREATE FUNCTION paxoskv.configure(settings text[], rules text[], replaces bigint, force boolean DEFAULT false)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxoskv_configure'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.restore_configuration(version bigint)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxoskv_restore_configuration'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION paxoskv.configure(text[], text[], bigint, boolean) IS
+	'has the nodes check these settings and login rules, makes them the version after "replaces", and returns its number';
+COMMENT ON FUNCTION paxoskv.restore_configuration(bigint) IS 'asks the nodes to install an earlier version, for "paxosctl config-restore" without a primary';
+COMMENT ON COLUMN paxoskv.shared_configuration.rules IS 'lines of pg_hba.conf, in order, and then those of pg_ident.conf after the word "map"';
+REVOKE ALL ON FUNCTION paxoskv.configure(text[], text[], bigint, boolean), paxoskv.restore_configuration(bigint) FROM PUBLIC;
+
 -- ---------------------------------------------------------------- other changes
 
 COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node is the primary of physical mode, and accepts writes';

@@ -1555,9 +1555,14 @@ COMMENT ON FUNCTION paxoskv.read_join_state() IS
 REVOKE ALL ON FUNCTION paxoskv.read_join_state() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_join_state() TO pg_monitor;
 
-CREATE FUNCTION paxoskv.configure(settings text[], rules text[], replaces bigint)
+CREATE FUNCTION paxoskv.configure(settings text[], rules text[], replaces bigint, force boolean DEFAULT false)
 RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxoskv_configure'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.restore_configuration(version bigint)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxoskv_restore_configuration'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 CREATE FUNCTION paxoskv.check_restart()
@@ -1589,8 +1594,9 @@ LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
 CREATE VIEW paxoskv.shared_configuration AS SELECT * FROM paxoskv.read_shared_configuration();
 CREATE VIEW paxoskv.stat_configuration AS SELECT * FROM paxoskv.read_stat_configuration();
 
-COMMENT ON FUNCTION paxoskv.configure(text[], text[], bigint) IS
+COMMENT ON FUNCTION paxoskv.configure(text[], text[], bigint, boolean) IS
 	'has the nodes check these settings and login rules, makes them the version after "replaces", and returns its number';
+COMMENT ON FUNCTION paxoskv.restore_configuration(bigint) IS 'asks the nodes to install an earlier version, for "paxosctl config-restore" without a primary';
 COMMENT ON FUNCTION paxoskv.check_restart() IS 'fails unless the nodes would start with their present files, for "paxosctl restart"';
 COMMENT ON FUNCTION paxoskv.lock_configuration(text, integer) IS 'takes, renews or releases the lock that orders paxosctl''s changes and restarts';
 COMMENT ON FUNCTION paxoskv.restart_node(integer, timestamptz, boolean) IS 'asks a node to restart, for "paxosctl restart"';
@@ -1601,7 +1607,7 @@ COMMENT ON COLUMN paxoskv.shared_configuration.version IS 'the highest is in eff
 COMMENT ON COLUMN paxoskv.shared_configuration.changed_at IS 'when the version was made';
 COMMENT ON COLUMN paxoskv.shared_configuration.changed_by IS 'role that made it';
 COMMENT ON COLUMN paxoskv.shared_configuration.settings IS 'settings, in the form name=value';
-COMMENT ON COLUMN paxoskv.shared_configuration.rules IS 'lines of pg_hba.conf, in order';
+COMMENT ON COLUMN paxoskv.shared_configuration.rules IS 'lines of pg_hba.conf, in order, and then those of pg_ident.conf after the word "map"';
 COMMENT ON VIEW paxoskv.stat_configuration IS 'the state of each member''s configuration; NULL if the member does not answer';
 COMMENT ON COLUMN paxoskv.stat_configuration.node_id IS 'node ID of the member';
 COMMENT ON COLUMN paxoskv.stat_configuration.port IS 'its SQL port';
@@ -1612,7 +1618,7 @@ COMMENT ON COLUMN paxoskv.stat_configuration.overridden IS 'shared settings for 
 COMMENT ON COLUMN paxoskv.stat_configuration.pending_restart IS 'settings whose change awaits a restart';
 COMMENT ON COLUMN paxoskv.stat_configuration.only_lowers IS 'whether all of those have to be lowered on the primary first';
 
-REVOKE ALL ON FUNCTION paxoskv.configure(text[], text[], bigint), paxoskv.restart_node(integer, timestamptz, boolean),
+REVOKE ALL ON FUNCTION paxoskv.configure(text[], text[], bigint, boolean), paxoskv.restore_configuration(bigint), paxoskv.restart_node(integer, timestamptz, boolean),
 	paxoskv.check_restart(), paxoskv.lock_configuration(text, integer), paxoskv.read_shared_configuration(), paxoskv.read_stat_configuration() FROM PUBLIC;
 REVOKE ALL ON paxoskv.shared_configuration, paxoskv.stat_configuration FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_stat_configuration() TO pg_monitor;

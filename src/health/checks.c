@@ -5,9 +5,14 @@
  */
 #include "postgres.h"
 
+#include "common/string.h"
 #include "datatype/timestamp.h"
+#include "libpq/crypt.h"
+#include "storage/fd.h"
 #include "utils/guc.h"
 
+#include "base/role_names.h"
+#include "base/shared_files.h"
 #include "physical/replay.h"
 #include "physical/slots.h"
 #include "health/checker.h"
@@ -338,6 +343,40 @@ static void check_shared_configuration(Checker *checker)
 						node->details.configuration.problem),
 			   "Remove the cause on that node, and reload its configuration. Or change the shared "
 			   "configuration.");
+	if (node->details.configuration.start_problem[0] != '\0')
+		report(
+			checker, DEGRADED,
+			psprintf("Node %u may not start again: %s.", node->id, node->details.configuration.start_problem),
+			"Correct that node's files or the shared configuration, and reload.");
+}
+
+/* On a standby, paxosctl reaches the primary with the password in this node's file.  A role without a password has been closed on purpose. */
+static void check_password(Checker *checker)
+{
+	const char *reason;
+	const char *verifier = get_role_password(DBA_ROLE, &reason);
+	char *directory = pstrdup(ConfigFileName);
+	char *password;
+	FILE *file;
+
+	get_parent_directory(directory);
+	if (verifier == NULL ||
+		((file =
+			  AllocateFile(psprintf("%s/" CREDENTIALS_DIRECTORY "/" PRIVATE_DIRECTORY "/password", directory),
+						   "r")) == NULL &&
+		 (file = AllocateFile(psprintf("%s/" CREDENTIALS_DIRECTORY "/password", directory), "r")) == NULL))
+		return;
+	if ((password = pg_get_line(file, NULL)) != NULL)
+		(void) pg_strip_crlf(password);
+	(void) FreeFile(file);
+	if (password == NULL || plain_crypt_verify(DBA_ROLE, verifier, password, &reason) != STATUS_OK)
+		health_add(
+			&checker->health,
+			(HealthProblem){
+				DEGRADED, (uint32) paxoskv_node_id, checker->check,
+				psprintf("Node %d does not have the current password of " DBA_ROLE ".", paxoskv_node_id),
+				"Write it into the file \"password\" in each node's directory " CREDENTIALS_DIRECTORY
+				", or in its subdirectory."});
 }
 
 /* Only a new data directory needs that setting, so it need not be in effect yet. */
@@ -565,6 +604,7 @@ static const struct
 	{"connections", check_room_for_sessions, EACH_LIVE_DATA_NODE, WITH_TERM},
 	{"configuration", check_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_shared_configuration, EACH_LIVE_MEMBER, IF_CURRENT},
+	{"configuration", check_password, ONCE, WITH_TERM},
 	{"configuration", check_restart, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"configuration", check_rejoining, ONCE, ALWAYS},
 	{"certificate", check_certificates, EACH_LIVE_MEMBER, ALWAYS},

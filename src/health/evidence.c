@@ -79,6 +79,7 @@ static NodeEvidence read_answer(uint32 node_id, uint64 asked, uint64 *log_end)
 	(void) to_ascii(node.details.idle_slot);
 	(void) to_ascii(node.details.missing_slot);
 	(void) to_ascii(node.details.configuration.problem);
+	(void) to_ascii(node.details.configuration.start_problem);
 	return node;
 }
 

@@ -363,6 +363,8 @@ static void override_settings(void)
 		{"wal_receiver_status_interval", "1s"},
 		{"wal_retrieve_retry_interval", "100ms"},
 		{"restore_command", ""},
+		/* A promotion fails if this program is missing, and the same would happen on every node. */
+		{"recovery_end_command", ""},
 		{"promote_trigger_file", ""},
 		{"recovery_target_timeline", "latest"},
 		{"hot_standby", "on"},

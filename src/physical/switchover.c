@@ -165,7 +165,8 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 		return (struct control_transfer){any, CAUSE_LEAVING};
 	if (term_node_is_unwanted(facts->node_id))
 		return (struct control_transfer){best, CAUSE_LEAVING};
-	if (has_proven_stable(facts, best) && heeds_preferences && outranks(best, facts->node_id))
+	if (has_proven_stable(facts, best) && heeds_preferences && outranks(best, facts->node_id) &&
+		configuration_board_read().start_problem[0] == '\0')
 		return (struct control_transfer){best, CAUSE_PREFERENCE};
 	return (struct control_transfer){0};
 }
@@ -173,6 +174,7 @@ struct control_transfer switchover_find_relief(const struct steward_facts *facts
 /* ---------------------------------------------------------------- draining */
 
 static uint64 requested_ms;
+static uint64 trial;   /* from configuration_board_request_trial() */
 static uint64 held_ms; /* since when sessions are being held, or 0 */
 
 static struct
@@ -218,6 +220,7 @@ void switchover_begin_drain(const struct steward_facts *facts)
 {
 	requested_ms = facts->now_ms;
 	held_ms = 0;
+	trial = configuration_board_request_trial();
 	request_checkpoint(facts->now_ms);
 	drain_begin_waiting();
 }
@@ -231,13 +234,28 @@ static enum job_state drain_by_force(const struct steward_facts *facts)
 			   : JOB_PENDING;
 }
 
+/* CF9: this server will restart.  One that has to give up its role does so in any case, as does one that gets no verdict in time. */
+static enum job_state await_trial(const struct steward_facts *facts)
+{
+	ConfigurationBoard board = configuration_board_read();
+
+	if (facts->control->transfer.cause == CAUSE_LEAVING)
+		return JOB_DONE;
+	if (board.n_done < trial)
+		return facts->now_ms > requested_ms + (uint64) paxoskv_commit_timeout ? JOB_DONE : JOB_PENDING;
+	return board.start_problem[0] != '\0' ? JOB_FAILED : JOB_DONE;
+}
+
 enum job_state switchover_drain(const struct steward_facts *facts)
 {
 	const struct control *control = facts->control;
 	uint64 limit_ms = (uint64) paxoskv_commit_timeout;
+	enum job_state verdict = held_ms == 0 ? await_trial(facts) : JOB_DONE;
 
 	if (control->transfer.cause == CAUSE_FORCE)
 		return drain_by_force(facts);
+	if (verdict != JOB_DONE)
+		return verdict;
 	if (held_ms != 0 && drain_back_off(limit_ms))
 		held_ms = 0;
 	else if (held_ms == 0 && drain_await_transactions(is_ready(facts)))
@@ -448,6 +466,7 @@ pg_noreturn static void report_failure(struct control_transfer transfer, const s
 	uint32 node_id = transfer.successor;
 	const char *obstacle = find_obstacle(control, physical_live_places(control), node_id, transfer.cause);
 	uint32 blocker = find_blocker(control->primary_id);
+	const char *start_problem = configuration_board_start_problem(control->primary_id);
 
 	if (is_unchanged && transfer.cause == CAUSE_FORCE && obstacle == NULL)
 		ereport(ERROR,
@@ -457,6 +476,14 @@ pg_noreturn static void report_failure(struct control_transfer transfer, const s
 						   "replaced until it has been silent for paxoskv.primary_timeout, which is %u ms.",
 						   control->primary_id, control->renewal.timeout_ms),
 				 errhint("Repeat the transfer after that time, and see paxos_health().")));
+	if (is_unchanged && transfer.cause != CAUSE_FORCE && start_problem[0] != '\0')
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("node %u did not become the primary", node_id),
+			 errdetail("Node %u has to restart for that, but %s. The primary and its sessions are unchanged.",
+					   control->primary_id, start_problem),
+			 errhint("Correct that node's files or the shared configuration, and repeat the transfer.")));
 	if (obstacle == NULL && blocker != 0)
 		obstacle = psprintf("Process %u on node %u did not finish its transaction in time.", blocker,
 							control->primary_id);

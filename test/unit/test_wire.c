@@ -483,6 +483,31 @@ static void state(void)
 	free(bytes);
 }
 
+static void state_with_report(void)
+{
+	struct paxos_id cluster = {{1, 2, 3}};
+	struct state_message m = full_state();
+	struct configuration_report *report = &m.details.configuration;
+	uint8_t *bytes;
+
+	report->port = UINT16_MAX;
+	report->slot = report->version = report->checked = UINT64_MAX;
+	report->restore = (struct restore_order){UINT64_MAX - 1, UINT64_MAX - 2};
+	memset(report->problem, 'p', sizeof(report->problem) - 1);
+	memset(report->refusal, 'r', sizeof(report->refusal) - 1);
+	memset(report->overridden, 'o', sizeof(report->overridden) - 1);
+	memset(report->pending, 'w', sizeof(report->pending) - 1);
+	memset(report->ineffective, 'i', sizeof(report->ineffective) - 1);
+	memset(report->start_problem, 's', sizeof(report->start_problem) - 1);
+	ok(wire_encode_state(&m, &cluster, &encoded),
+	   "the largest state message has room for the configuration's report");
+	bytes = flatten(NULL, 0);
+	ok(wire_decode(bytes, encoded.length, &decoded) == WIRE_OK &&
+		   memcmp(report, &decoded.state.details.configuration, sizeof(*report)) == 0,
+	   "which is decoded as it was");
+	free(bytes);
+}
+
 static void pulse(void)
 {
 	static const struct term_pulse echo = {1, 2, 3, UINT64_MAX, UINT64_MAX - 1, true};
@@ -574,6 +599,7 @@ int main(void)
 	bad_formation();
 	state();
 	bad_state();
+	state_with_report();
 	pulse();
 	return done();
 }

@@ -64,6 +64,13 @@ struct restart_order
 	uint32_t lowers; /* with LOWER_SIGNAL_FILE */
 };
 
+/* CF8: asks each node to install an earlier version of the shared configuration, unless it has a later one than "replaces". */
+struct restore_order
+{
+	uint64_t version; /* 0 if there is no order */
+	uint64_t replaces;
+};
+
 /* The sender's progress with the shared configuration.  All zero from versions before 0.7.0. */
 struct configuration_report
 {
@@ -78,6 +85,11 @@ struct configuration_report
 	int64_t started_at;            /* its postmaster's start time, as a PostgreSQL timestamp */
 	uint32_t port;                 /* for SQL */
 	struct restart_order order;
+	/* The rest are zero from 0.7.0. */
+	char
+		ineffective[STATE_NAMES_MAX]; /* the settings that the proposal would change, but that it overrides */
+	char start_problem[STATE_REASON_MAX]; /* why the last trial start with its present files has failed */
+	struct restore_order restore;
 };
 
 enum backlog_kind

@@ -106,6 +106,10 @@ static void put_configuration(Paxoskv__ConfigurationReport *to, const struct con
 	to->restart_id = from->order.node_id;
 	to->restart_started_at = from->order.started_at;
 	to->restart_lowers = from->order.lowers != 0;
+	to->ineffective = (char *) from->ineffective;
+	to->start_problem = (char *) from->start_problem;
+	to->restore_version = from->restore.version;
+	to->restore_replaces = from->restore.replaces;
 }
 
 bool wire_encode_state(const struct state_message *message, const struct paxos_id *cluster_id,
@@ -157,6 +161,9 @@ bool wire_encode_state(const struct state_message *message, const struct paxos_i
 	put_logins(&to, &logins, &message->details);
 	put_configuration(&configuration, &message->details.configuration);
 	to.shared_configuration = message->details.configuration.port != 0 ? &configuration : NULL;
+	/* All texts together can be too long.  The hints have more bytes than the configuration's report, and matter least. */
+	for (size_t i = 0; i < to.n_logins && paxoskv__state__get_packed_size(&to) > WIRE_PROTOBUF_MAX; i++)
+		logins.logins[i].hint = "";
 	if (!wire_put_fixed(out, WIRE_STATE, 0, paxoskv__state__get_packed_size(&to)))
 		return false;
 	paxoskv__state__pack(&to, out->head + WIRE_FIXED_BYTES);
@@ -290,6 +297,9 @@ static void get_configuration(struct configuration_report *to, const Paxoskv__Co
 	to->order.node_id = from->restart_id;
 	to->order.started_at = from->restart_started_at;
 	to->order.lowers = from->restart_lowers != 0;
+	get_text(to->ineffective, sizeof(to->ineffective), from->ineffective);
+	get_text(to->start_problem, sizeof(to->start_problem), from->start_problem);
+	to->restore = (struct restore_order){from->restore_version, from->restore_replaces};
 }
 
 enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct wire_decoded *d)

@@ -8,12 +8,11 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
+#include "base/shared_files.h"
 #include "store/catalog/kv_scan.h"
 #include "store/catalog/policy_rows.h"
 #include "store/client/members.h"
 #include "store/configuration/document.h"
-
-#define FORMAT " 1"
 
 char *document_key(uint64 version)
 {
@@ -45,20 +44,54 @@ char *setting_name(const char *setting)
 	return pnstrdup(setting, strcspn(setting, "="));
 }
 
+List *settings_changed(const List *settings, const List *before)
+{
+	List *changed = list_copy(settings);
+	ListCell *cell;
+
+	foreach (cell, changed)
+		for (int i = 0; i < list_length(before); i++)
+			if (strcmp(lfirst(cell), list_nth(before, i)) == 0)
+			{
+				changed = foreach_delete_current(changed, cell);
+				break;
+			}
+	return changed;
+}
+
+List *rules_select(const List *rules, bool are_maps)
+{
+	List *selected = NIL;
+	ListCell *cell;
+
+	foreach (cell, rules)
+		if ((strncmp(lfirst(cell), SHARED_MAP_PREFIX, strlen(SHARED_MAP_PREFIX)) == 0) == are_maps)
+			selected = lappend(selected, lfirst(cell));
+	return selected;
+}
+
+bool document_is_new_format(const Document *document)
+{
+	return document->is_forced || rules_select(document->rules, true) != NIL;
+}
+
 /* Settings and rules have no line breaks, but the name of a role can. */
 char *document_encode(const Document *document)
 {
 	StringInfo text = makeStringInfo();
 	ListCell *cell;
 
-	appendStringInfo(text, "%s" FORMAT "\nrole %.*s\nclient %s", document_cluster_id(),
-					 (int) strcspn(document->role, "\n"), document->role, document->client);
+	appendStringInfo(text, "%s %d\nrole %.*s\nclient %s", document_cluster_id(),
+					 document_is_new_format(document) ? 2 : 1, (int) strcspn(document->role, "\n"),
+					 document->role, document->client);
 	foreach (cell, document->settings)
 		appendStringInfo(text, "\nsetting %s", (char *) lfirst(cell));
 	foreach (cell, document->rules)
 		appendStringInfo(text, "\nrule %s", (char *) lfirst(cell));
 	if (document->is_restart)
 		appendStringInfoString(text, "\nrestart");
+	if (document->is_forced)
+		appendStringInfoString(text, "\nforce");
 	return text->data;
 }
 
@@ -70,7 +103,7 @@ static Document *decode(char *text, const char *cluster_id)
 
 	if (strncmp(line, cluster_id, strlen(cluster_id)) != 0)
 		return NULL;
-	if (strcmp(line + strlen(cluster_id), FORMAT) != 0)
+	if (strcmp(line + strlen(cluster_id), " 1") != 0 && strcmp(line + strlen(cluster_id), " 2") != 0)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("the shared configuration is stored in an unsupported format"),
 						errhint("Upgrade paxoskv on this node.")));
@@ -88,6 +121,8 @@ static Document *decode(char *text, const char *cluster_id)
 			document->rules = lappend(document->rules, line);
 		else if (strcmp(keyword, "restart") == 0)
 			document->is_restart = true;
+		else if (strcmp(keyword, "force") == 0)
+			document->is_forced = true;
 		else
 			elog(ERROR, "unexpected keyword \"%s\" in the shared configuration", keyword);
 	}

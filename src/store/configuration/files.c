@@ -1,8 +1,8 @@
 /*
  * files.c - writes a version of the shared configuration into this node's files, and reads them back.
  *
- * The settings get a file of their own, whose first line names the cluster and the version.  The rules become marked lines of pg_hba.conf.
- * PostgreSQL reads both as usual, so they stay in effect without paxoskv, and before the node has reached its cluster.
+ * The settings get a file of their own, whose first line names the cluster and the version.  The rules become marked lines of pg_hba.conf
+ * and pg_ident.conf.  PostgreSQL reads both as usual, so they stay in effect without paxoskv, and before the node has reached its cluster.
  */
 #include "postgres.h"
 
@@ -14,6 +14,7 @@
 #include "common/string.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
+#include "nodes/value.h"
 #include "storage/fd.h"
 #include "utils/guc.h"
 
@@ -23,6 +24,8 @@
 #include "store/configuration/document.h"
 
 #define HEADER "# Version %llu of the shared settings of cluster %32s"
+#define PROVISIONAL_MARK                                                                                     \
+	"# These are those of an earlier version, until the cluster has recorded its restore.\n"
 #define NEW_SUFFIX ".paxoskv_new"
 
 /* ---------------------------------------------------------------- any file */
@@ -126,8 +129,9 @@ char *files_format_setting(const char *name, const char *value)
 static char *format_settings(const Document *document)
 {
 	List *lines = list_make1(
-		psprintf(HEADER "\n# Change them with \"paxosctl settings\", or override them with ALTER SYSTEM.\n",
-				 (unsigned long long) document->version, document_cluster_id()));
+		psprintf(HEADER "\n# Change them with \"paxosctl settings\", or override them with ALTER SYSTEM.\n%s",
+				 (unsigned long long) document->version, document_cluster_id(),
+				 document->is_provisional ? PROVISIONAL_MARK : ""));
 	ListCell *cell;
 
 	foreach (cell, document->settings)
@@ -191,19 +195,44 @@ static int find_shared_rule(const List *lines)
 }
 
 /* The shared rules stay where they are, so that a node's own rules can precede them. */
-static char *format_rules(const List *rules)
+static char *format_rules(const List *rules, bool are_maps)
 {
-	List *lines = read_lines(HbaFileName);
+	List *lines = read_lines(are_maps ? IdentFileName : HbaFileName);
 	int place = find_shared_rule(lines) >= 0 ? find_shared_rule(lines) : find_first_rule(lines);
 	ListCell *cell;
 
 	foreach (cell, lines)
 		if (is_shared_rule(lfirst(cell)))
 			lines = foreach_delete_current(lines, cell);
-	foreach (cell, rules)
-		lines =
-			list_insert_nth(lines, place++, psprintf("%s\t" SHARED_RULE_MARK "\n", (char *) lfirst(cell)));
+	foreach (cell, rules_select(rules, are_maps))
+		lines = list_insert_nth(lines, place++,
+								psprintf("%s\t" SHARED_RULE_MARK "\n",
+										 (char *) lfirst(cell) + (are_maps ? strlen(SHARED_MAP_PREFIX) : 0)));
 	return join_lines(lines);
+}
+
+static List *read_rules(const char *path, const char *prefix)
+{
+	List *rules = NIL;
+	ListCell *cell;
+
+	foreach (cell, read_lines(path))
+	{
+		char *line = lfirst(cell);
+		char *end;
+
+		if (!is_shared_rule(line))
+			continue;
+		for (end = strstr(line, SHARED_RULE_MARK); isspace((unsigned char) end[-1]);)
+			end--;
+		rules = lappend(rules, psprintf("%s%.*s", prefix, (int) (end - line), line));
+	}
+	return rules;
+}
+
+static bool rules_differ(const Document *a, const Document *b, bool are_maps)
+{
+	return !strings_are_equal(rules_select(a->rules, are_maps), rules_select(b->rules, are_maps));
 }
 
 bool files_override_rules(void)
@@ -223,64 +252,76 @@ Document *files_read(void)
 	ConfigVariable *last = NULL;
 	unsigned long long version;
 	char cluster_id[33];
-	ListCell *cell;
+	const char *text = join_lines(read_lines(settings_path()));
 
-	if (sscanf(join_lines(read_lines(settings_path())), HEADER, &version, cluster_id) == 2 &&
-		strcmp(cluster_id, document_cluster_id()) == 0)
+	if (sscanf(text, HEADER, &version, cluster_id) == 2 && strcmp(cluster_id, document_cluster_id()) == 0)
 		document->version = version;
+	document->is_provisional = document->version != 0 && strstr(text, "\n" PROVISIONAL_MARK) != NULL;
 	(void) ParseConfigFile(settings_path(), false, NULL, 0, 0, DEBUG3, &first, &last);
 	for (const ConfigVariable *line = first; line != NULL; line = line->next)
 		if (line->name != NULL)
 			document->settings = lappend(document->settings, psprintf("%s=%s", line->name, line->value));
-	foreach (cell, read_lines(HbaFileName))
-	{
-		char *line = lfirst(cell);
-		char *end;
-
-		if (!is_shared_rule(line))
-			continue;
-		for (end = strstr(line, SHARED_RULE_MARK); isspace((unsigned char) end[-1]);)
-			end--;
-		document->rules = lappend(document->rules, pnstrdup(line, end - line));
-	}
+	document->rules = list_concat(read_rules(HbaFileName, ""), read_rules(IdentFileName, SHARED_MAP_PREFIX));
 	return document;
 }
 
-/* The copy lies beside pg_hba.conf, because a rule can name a file relative to that. */
-static void check_rules(const Document *document)
+/* The copies lie beside the files, because a rule can name a file relative to those. */
+static void check_rules(const Document *document, const Document *installed, bool is_thorough)
 {
-	const char *path = psprintf("%s" NEW_SUFFIX, HbaFileName);
+	const char *rules_path = psprintf("%s" NEW_SUFFIX, HbaFileName);
+	const char *maps_path =
+		rules_differ(document, installed, true) ? psprintf("%s" NEW_SUFFIX, IdentFileName) : NULL;
 
+	if (strings_are_equal(document->rules, installed->rules))
+	{
+		if (is_thorough)
+			lockout_check_syntax(HbaFileName, NULL);
+		return;
+	}
 	check_writable(HbaFileName);
+	if (maps_path != NULL)
+		check_writable(IdentFileName);
 	PG_TRY();
 	{
-		files_write(path, format_rules(document->rules));
-		lockout_check_rules(path, document);
+		files_write(rules_path, format_rules(document->rules, false));
+		if (maps_path != NULL)
+			files_write(maps_path, format_rules(document->rules, true));
+		lockout_check_syntax(rules_path, maps_path);
+		if (is_thorough)
+			lockout_check_rules(rules_path, maps_path, document);
 	}
 	PG_FINALLY();
 	{
-		(void) unlink(path);
+		(void) unlink(rules_path);
+		(void) unlink(psprintf("%s" NEW_SUFFIX, IdentFileName));
 	}
 	PG_END_TRY();
 }
 
-void files_check(const Document *document)
+/* The rules come second, so that they are parsed under the document's settings. */
+void files_check(const Document *document, bool is_thorough)
 {
 	const Document *installed = files_read();
+	List *rejected = NIL;
+	ListCell *cell;
 
-	if (document->is_restart)
-	{
-		trial_check_settings(installed->settings, true);
-		lockout_check_present_rules();
-		return;
-	}
 	check_writable(settings_path());
 	if (!is_included())
 		check_writable(ConfigFileName);
-	if (!strings_are_equal(installed->settings, document->settings) || !is_included())
-		trial_check_settings(document->settings, false);
-	if (!strings_are_equal(installed->rules, document->rules))
-		check_rules(document);
+	if (is_thorough || !strings_are_equal(installed->settings, document->settings) || !is_included())
+		rejected = trial_check_settings(document->settings, TRIAL_CHANGE);
+	foreach (cell, settings_changed(document->settings, installed->settings))
+		if (is_thorough && list_member(rejected, makeString(setting_name(lfirst(cell)))))
+			ereport(ERROR,
+					(errmsg("parameter \"%s\" is unknown to its library, or has an invalid value" FORCEABLE,
+							setting_name(lfirst(cell)))));
+	check_rules(document, installed, is_thorough);
+}
+
+void files_check_restart(void)
+{
+	(void) trial_check_settings(is_included() ? files_read()->settings : NIL, TRIAL_RESTART);
+	lockout_check_syntax(HbaFileName, NULL);
 }
 
 /* A standby's tables, or a new primary's, can be behind its files for a moment.  The version goes last, so a crash only repeats this. */
@@ -288,19 +329,23 @@ bool files_install(const Document *document)
 {
 	const Document *installed = files_read();
 	bool has_rules = strings_are_equal(installed->rules, document->rules);
+	bool has_version = installed->version == document->version;
 
 	if (installed->version > document->version ||
-		(installed->version == document->version && has_rules && is_included() &&
+		(has_version && installed->is_provisional && !document->is_provisional) ||
+		(has_version && has_rules && is_included() &&
 		 strings_are_equal(installed->settings, document->settings)))
 		return false;
-	files_check(document);
-	if (!has_rules && installed->version == document->version)
-		ereport(WARNING,
-				(errmsg("the shared rules in \"%s\" were edited, and are being restored", HbaFileName),
-				 errhint("Use \"paxosctl rules\", or remove the comment \"" SHARED_RULE_MARK
-						 "\" from a line of your own.")));
-	if (!has_rules)
-		replace_file(HbaFileName, format_rules(document->rules));
+	files_check(document, false);
+	if (!has_rules && has_version && !document->is_provisional)
+		ereport(WARNING, (errmsg("the shared rules in \"%s\" were edited, and are being restored",
+								 rules_differ(document, installed, false) ? HbaFileName : IdentFileName),
+						  errhint("Use \"paxosctl rules\", or remove the comment \"" SHARED_RULE_MARK
+								  "\" from a line of your own.")));
+	if (rules_differ(document, installed, true))
+		replace_file(IdentFileName, format_rules(document->rules, true));
+	if (rules_differ(document, installed, false))
+		replace_file(HbaFileName, format_rules(document->rules, false));
 	replace_file(settings_path(), format_settings(document));
 	if (!is_included())
 		replace_file(ConfigFileName,

@@ -41,6 +41,7 @@ PG_FUNCTION_INFO_V1(paxoskv_configure);
 PG_FUNCTION_INFO_V1(paxoskv_check_restart);
 PG_FUNCTION_INFO_V1(paxoskv_lock_configuration);
 PG_FUNCTION_INFO_V1(paxoskv_restart_node);
+PG_FUNCTION_INFO_V1(paxoskv_restore_configuration);
 PG_FUNCTION_INFO_V1(paxoskv_read_shared_configuration);
 PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
 
@@ -56,13 +57,6 @@ PG_FUNCTION_INFO_V1(paxoskv_read_stat_configuration);
 #define LOCK_KEY "configuration_lock"
 
 #define SETTING_NAME "^[a-z_][a-z0-9_]*([.][a-z_][a-z0-9_]*)*$"
-/* These identify a node, name its files, or decide how it can be reached. */
-#define NODE_SETTINGS                                                                                        \
-	"^(paxoskv[.](node_id|peers|join|listen|sql_address|physical|witness|cluster_name|database|tls.*)|"      \
-	"[^.]*(file|_dir|_directory)|paxoskv[.].*(_file|_directory)|include.*|port|listen_addresses|"            \
-	"unix_socket_.*|ssl.*|io_method|db_user_namespace|(dynamic_)?shared_memory_type|"                        \
-	"cluster_name|primary_.*|"                                                                               \
-	"recovery_(target.*|min_apply_delay)|restore_command|synchronous_standby_names|hot_standby)$"
 
 /* EXECUTE is not enough, and neither is GRANT ALTER SYSTEM, because settings can run programs. */
 static void require_superuser(const char *action)
@@ -95,7 +89,7 @@ static void check_setting(const char *item)
 		ereport(ERROR, (errcode(ERRCODE_CANT_CHANGE_RUNTIME_PARAM),
 						errmsg("parameter \"%s\" cannot be set in a configuration file", name)));
 	/* Outside physical mode, each node has a WAL of its own, and so needs an archive of its own. */
-	if (matches(NODE_SETTINGS, name) || (!paxoskv_physical && matches("^archive_", name)) ||
+	if (matches(UNSHARED_SETTINGS, name) || (!paxoskv_physical && matches("^archive_", name)) ||
 		(setting != NULL && (setting->group == DEVELOPER_OPTIONS ||
 							 (matches("^paxoskv[.]", name) && (setting->flags & GUC_NOT_IN_SAMPLE) != 0))))
 		ereport(ERROR,
@@ -110,9 +104,13 @@ static void check_setting(const char *item)
 /* A backslash at the end would swallow the mark, and a blank line could not carry it. */
 static void check_rule(const char *rule)
 {
-	if (!matches("^[^#[:space:]](.*[^\\\\[:space:]])?$", rule) || strstr(rule, SHARED_RULE_MARK) != NULL)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid rule \"%s\"", rule),
-						errhint("Write each rule as one line of pg_hba.conf.")));
+	if (!matches("^[^#[:space:]](.*[^\\\\[:space:]])?$", rule) ||
+		matches("^" SHARED_MAP_PREFIX "\\s*#", rule) || strstr(rule, SHARED_RULE_MARK) != NULL)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid rule \"%s\"", rule),
+			 errhint(
+				 "Write each rule as one line of pg_hba.conf, or as \"map\" and a line of pg_ident.conf.")));
 }
 
 static List *list_argument(FunctionCallInfo fcinfo, int position, const char *name,
@@ -155,6 +153,7 @@ typedef struct Member
 	uint32 node_id;
 	bool answers;
 	bool is_checking; /* it has the tables, so its answer is worth waiting for */
+	bool is_witness;
 	struct configuration_report report;
 } Member;
 
@@ -182,7 +181,7 @@ static bool copy_members(Member members[PAXOS_MAX_MEMBERS], int *n, uint64 asked
 		members[*n] = (Member){node->node_id, answers && node->details.configuration.port != 0,
 							   can_read && (!paxoskv_physical || node->node_id == (uint32) paxoskv_node_id ||
 											(node->vitals & VITAL_STREAMS) != 0),
-							   node->details.configuration};
+							   .report = node->details.configuration};
 		is_complete &= answers || !node->connected;
 	}
 	LWLockRelease(paxos_shared->status_lock);
@@ -207,7 +206,8 @@ static int ask_members(Member members[PAXOS_MAX_MEMBERS])
 	ConditionVariableCancelSleep();
 	for (Member *member = members; member < members + n; member++)
 	{
-		member->is_checking &= !shmem_is_witness(member->node_id);
+		member->is_witness = shmem_is_witness(member->node_id);
+		member->is_checking &= !member->is_witness;
 		make_valid(member->report.refusal);
 		make_valid(member->report.problem);
 		make_valid(member->report.overridden);
@@ -217,7 +217,7 @@ static int ask_members(Member members[PAXOS_MAX_MEMBERS])
 }
 
 /* Waits for the members' verdicts on that proposal, or else until they have applied that version.  Returns their number. */
-static int await_members(Member members[PAXOS_MAX_MEMBERS], uint64 proposal, uint64 version)
+static int await_members(Member members[PAXOS_MAX_MEMBERS], uint64 proposal, uint64 version, bool is_restart)
 {
 	uint64 deadline = clock_ms() + PATIENCE_TIMEOUTS * (uint64) paxoskv_commit_timeout;
 
@@ -230,7 +230,7 @@ static int await_members(Member members[PAXOS_MAX_MEMBERS], uint64 proposal, uin
 
 		CHECK_FOR_INTERRUPTS();
 		for (const Member *member = members; member < members + n; member++)
-			is_complete &= !member->is_checking ||
+			is_complete &= !(member->is_checking || (is_restart && member->is_witness && member->answers)) ||
 						   (member->report.checked >= proposal && member->report.version >= version);
 		if (is_complete || request_time_left(deadline) == 0)
 			return n;
@@ -249,29 +249,47 @@ pg_noreturn static void refuse_concurrent_change(void)
 /*
  * CF2: returns NULL if no member objects.  A change must not depend on the standbys' verdicts, because it may be undoing one that has broken their
  * streams.  But a restart has no second check, and reaches every node that answers.  One that awaits its promotion cannot give a verdict,
- * and only a restart repairs it.  Its files were checked by the run that has left it in that state.  A witness cannot read the proposal at all.
+ * and only a restart repairs it.  Its files were checked by the run that has left it in that state.
  */
-static const char *find_objection(uint64 proposal, bool is_restart)
+static const char *find_objection(const Member *members, int n, uint64 proposal, bool is_restart)
 {
-	Member members[PAXOS_MAX_MEMBERS];
-	int n = await_members(members, proposal, 0);
-
 	for (const Member *member = members; member < members + n; member++)
 	{
-		bool has_checked = member->answers && member->report.checked == proposal;
-		bool must_check = is_restart && member->answers && !configuration_awaits_promotion(&member->report) &&
-						  !shmem_is_witness(member->node_id);
+		bool has_checked = member->answers && member->report.checked >= proposal;
+		bool must_check = is_restart && member->answers && !configuration_awaits_promotion(&member->report);
 
-		if (member->answers && member->report.checked > proposal)
+		if (member->is_witness && !is_restart)
+			continue;
+		if (member->answers && member->report.checked > proposal && !member->is_witness)
 			refuse_concurrent_change();
 		if (has_checked && member->report.refusal[0] != '\0')
 			return psprintf("On node %u, %s", member->node_id, member->report.refusal);
 		if (!has_checked && (member->node_id == (uint32) paxoskv_node_id || must_check))
-			return psprintf(member->is_checking ? "Node %u has not checked it in time; see paxos_health()"
-												: "Node %u cannot check it until it streams from the primary",
+			return psprintf(member->is_checking || member->is_witness
+								? "Node %u has not checked it in time; see paxos_health()"
+								: "Node %u cannot check it until it streams from the primary",
 							member->node_id);
 	}
 	return NULL;
+}
+
+/* CF10: returns NULL if that setting would take effect on any of the members that have checked the proposal. */
+static const char *find_override(const Member *members, int n, uint64 proposal, const List *settings,
+								 const char *item)
+{
+	const char *name = setting_name(item);
+	const struct config_generic *setting = setting_find(name);
+	const char *source = trial_find_override(settings, name);
+
+	if (setting != NULL && configuration_is_overruled(setting, strchr(item, '=') + 1))
+		return psprintf("That value of %s would have no effect, because physical mode overrides it", name);
+	for (const Member *member = members; member < members + n; member++)
+		if (member->answers && !member->is_witness && member->report.checked == proposal &&
+			strstr(psprintf(", %s,", member->report.ineffective), psprintf(", %s,", name)) == NULL)
+			return NULL;
+	return psprintf(
+		"That value of %s would have no effect, because each node overrides it; node %d does with %s", name,
+		paxoskv_node_id, source != NULL ? source : "its own configuration");
 }
 
 static void withdraw_proposal(void)
@@ -281,23 +299,39 @@ static void withdraw_proposal(void)
 	command_submit_preparatory(&delete, 1);
 }
 
-static void propose(const char *text, bool is_restart)
+static void propose(const Document *document, const List *changed)
 {
+	const char *text = document_encode(document);
 	struct operation put = policy_operation(OPERATION_PUT, PROPOSAL_KEY, text);
+	Member members[PAXOS_MAX_MEMBERS];
 	const char *objection;
+	const char *override = NULL;
 	uint64 revision;
+	int n;
 
+	if (strlen(text) > DOCUMENT_BYTES_MAX)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the shared configuration is too large"),
+				 errdetail("The limit is %d kB.", DOCUMENT_BYTES_MAX / 1024)));
 	command_submit_preparatory(&put, 1);
 	if (policy_read(PROPOSAL_KEY, &revision) == NULL ||
 		strcmp(policy_read(PROPOSAL_KEY, &revision), text) != 0)
 		refuse_concurrent_change();
-	if ((objection = find_objection(revision, is_restart)) == NULL)
+	n = await_members(members, revision, 0, document->is_restart);
+	objection = find_objection(members, n, revision, document->is_restart);
+	for (int i = 0; i < list_length(changed) && objection == NULL && !document->is_forced; i++)
+		objection = override = find_override(members, n, revision, document->settings, list_nth(changed, i));
+	if (objection == NULL)
 		return;
 	withdraw_proposal();
 	ereport(ERROR,
 			(errcode(ERRCODE_CONFIG_FILE_ERROR),
-			 errmsg("the %s was refused", is_restart ? "restart" : "change of the shared configuration"),
-			 errdetail_internal("%s. Nothing was changed.", objection)));
+			 errmsg("the %s was refused",
+					document->is_restart ? "restart" : "change of the shared configuration"),
+			 errdetail_internal("%s. Nothing was changed.", objection),
+			 override != NULL ? errhint("To share the value in any case, use --force. It takes effect on a "
+										"node once its override is removed, as with ALTER SYSTEM RESET.")
+							  : 0));
 }
 
 static void commit(const char *text, uint64 version)
@@ -311,7 +345,7 @@ static void commit(const char *text, uint64 version)
 	operations[0].precondition = PRECONDITION_ABSENT;
 	if (!command_submit(operations, lengthof(operations), NULL, 0).succeeded)
 		refuse_concurrent_change();
-	(void) await_members(members, 0, version);
+	(void) await_members(members, 0, version, false);
 }
 
 /* Until a cluster has a version, this node's files stand in for one.  They may be from before a restore or a major upgrade. */
@@ -328,32 +362,49 @@ static List *list_versions(void)
 	return list_make1(files);
 }
 
+/* CF8: only a new version replaces a provisional one, which its node reports as a problem. */
+static bool is_in_effect(const Document *document, const Document *latest)
+{
+	Member members[PAXOS_MAX_MEMBERS];
+
+	if (latest->version == 0 || !strings_are_equal(latest->settings, document->settings) ||
+		!strings_are_equal(latest->rules, document->rules))
+		return false;
+	for (int n = ask_members(members); n > 0; n--)
+		if (members[n - 1].answers && members[n - 1].report.problem[0] != '\0')
+			return false;
+	return true;
+}
+
+/* Before ALTER EXTENSION UPDATE, the function has only three parameters. */
 Datum paxoskv_configure(PG_FUNCTION_ARGS)
 {
-	Document document = {.role = GetUserNameFromId(GetSessionUserId(), false), .client = client_address()};
+	Document document = {.role = GetUserNameFromId(GetSessionUserId(), false),
+						 .client = client_address(),
+						 .is_forced = PG_NARGS() > 3 && !PG_ARGISNULL(3) && PG_GETARG_BOOL(3)};
 	const Document *latest;
-	const char *text;
+	const List *rules;
 
 	require_superuser("change the shared configuration");
 	client_check_may_write("paxoskv.configure()");
 	document.settings = list_argument(fcinfo, 0, "settings", check_setting);
-	document.rules = list_argument(fcinfo, 1, "rules", check_rule);
+	rules = list_argument(fcinfo, 1, "rules", check_rule);
+	document.rules = list_concat(rules_select(rules, false), rules_select(rules, true));
 	sql_require_argument(fcinfo, 2, "replaces");
 	require_cluster_version(7, FEATURE);
+	if (document_is_new_format(&document))
+		require_cluster_version(8, document.is_forced ? "forced changes of the configuration"
+													  : "shared user maps");
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	document.version = documents_last_number() + 1;
 	latest = llast(list_versions());
 	if (latest->version != (uint64) PG_GETARG_INT64(2))
 		refuse_concurrent_change();
-	if (latest->version != 0 && strings_are_equal(latest->settings, document.settings) &&
-		strings_are_equal(latest->rules, document.rules))
+	if (is_in_effect(&document, latest))
 		PG_RETURN_INT64((int64) latest->version);
-	if (strlen(text = document_encode(&document)) > DOCUMENT_BYTES_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the shared configuration is too large"),
-				 errdetail("The limit is %d kB.", DOCUMENT_BYTES_MAX / 1024)));
-	propose(text, false);
-	commit(text, document.version);
+	propose(&document, settings_changed(document.settings, latest->settings));
+	document.is_forced = false;
+	commit(document_encode(&document), document.version);
 	PG_RETURN_INT64((int64) document.version);
 }
 
@@ -363,7 +414,7 @@ Datum paxoskv_check_restart(PG_FUNCTION_ARGS)
 	require_superuser("restart a node");
 	client_check_may_write("paxoskv.check_restart()");
 	require_cluster_version(7, FEATURE);
-	propose(document_encode(&(Document){.is_restart = true, .role = "", .client = ""}), true);
+	propose(&(Document){.is_restart = true, .role = "", .client = ""}, NIL);
 	withdraw_proposal();
 	PG_RETURN_VOID();
 }
@@ -394,23 +445,49 @@ Datum paxoskv_lock_configuration(PG_FUNCTION_ARGS)
 	PG_RETURN_BOOL(command_submit(&change, 1, NULL, 0).succeeded);
 }
 
+static void give_orders(struct restart_order restart, struct restore_order restore)
+{
+	ConfigurationBoard *board = &paxos_shared->state.configuration;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	board->order = restart;
+	board->restore_order = restore;
+	board->order_until_ms = clock_ms() + ORDER_MS;
+	LWLockRelease(paxos_shared->status_lock);
+	configuration_board_announce();
+}
+
 /* The caller repeats this until the node reports another start time. */
 Datum paxoskv_restart_node(PG_FUNCTION_ARGS)
 {
-	ConfigurationBoard *board;
-
 	require_superuser("restart a node");
 	client_check_session_may_write("paxoskv.restart_node()");
 	sql_require_argument(fcinfo, 0, "node_id");
 	sql_require_argument(fcinfo, 1, "started_at");
 	sql_require_argument(fcinfo, 2, "lowers");
-	board = &paxos_shared->state.configuration;
-	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
-	board->order =
-		(struct restart_order){(uint32) PG_GETARG_INT32(0), PG_GETARG_TIMESTAMPTZ(1), PG_GETARG_BOOL(2)};
-	board->order_until_ms = clock_ms() + ORDER_MS;
-	LWLockRelease(paxos_shared->status_lock);
-	configuration_board_announce();
+	give_orders(
+		(struct restart_order){(uint32) PG_GETARG_INT32(0), PG_GETARG_TIMESTAMPTZ(1), PG_GETARG_BOOL(2)},
+		(struct restore_order){0});
+	PG_RETURN_VOID();
+}
+
+/* CF8: this needs neither a primary nor a majority.  Other nodes may have a later version than this one. */
+Datum paxoskv_restore_configuration(PG_FUNCTION_ARGS)
+{
+	Member members[PAXOS_MAX_MEMBERS];
+	struct restore_order order;
+
+	require_superuser("change the shared configuration");
+	client_check_session_may_write("paxoskv.restore_configuration()");
+	client_require_database();
+	sql_require_argument(fcinfo, 0, "version");
+	order =
+		(struct restore_order){(uint64) PG_GETARG_INT64(0), ((Document *) llast(list_versions()))->version};
+	order.replaces = Max(order.replaces, files_read()->version);
+	for (int n = ask_members(members); n > 0; n--)
+		order.replaces = Max(order.replaces, members[n - 1].report.version);
+	configuration_board_request_restore(order);
+	give_orders((struct restart_order){0}, order);
 	PG_RETURN_VOID();
 }
 

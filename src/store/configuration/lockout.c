@@ -1,16 +1,20 @@
 /*
- * lockout.c - tests whether a version's rules would lock out a node or an administrator.
+ * lockout.c - tests whether a version's rules would lock out a node or an administrator, or could never match.
  *
- * PostgreSQL parses the rules, but matches them only in a process that is authenticating a client.  So this file does the matching.  If a
- * rule depends on a host name or a regular expression, it assumes the worst: that the old rules admit the login, and the new ones do not.
+ * PostgreSQL parses the rules, but matches them only in a process that is authenticating a client.  So this file does the matching.  It
+ * cannot know what a client would answer, and objects only if a login that may work now would certainly fail.
  */
 #include "postgres.h"
+
+#include <netdb.h>
+#include <pwd.h>
 
 #include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_collation.h"
 #include "catalog/pg_database.h"
 #include "common/ip.h"
 #include "executor/spi.h"
@@ -19,25 +23,20 @@
 #include "libpq/ifaddr.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
+#include "regex/regex.h"
 #include "storage/fd.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 
 #include "base/host_port.h"
 #include "base/role_names.h"
+#include "base/shared_files.h"
 #include "pg_compat.h"
 #include "store/catalog/predefined_roles.h"
 #include "store/client/members.h"
 #include "store/configuration/document.h"
 #include "store/shared/settings.h"
-
-/* Several conditions together are as certain as the least certain one. */
-typedef enum Match
-{
-	MATCH_NO,
-	MATCH_MAYBE,
-	MATCH_YES
-} Match;
 
 typedef struct Login
 {
@@ -48,45 +47,56 @@ typedef struct Login
 	bool uses_tls;
 } Login;
 
+typedef struct Files
+{
+	List *rules; /* of HbaLine */
+	List *maps;  /* of IdentLine */
+} Files;
+
 typedef struct Change
 {
-	List *before; /* of HbaLine */
-	List *after;
+	Files before;
+	Files after;
 } Change;
 
 /* ---------------------------------------------------------------- matching */
 
-static Match match_if(bool condition)
+static bool is_keyword(const AuthToken *token, const char *keyword)
 {
-	return condition ? MATCH_YES : MATCH_NO;
+	return !token->quoted && strcmp(token->string, keyword) == 0;
 }
 
-static Match match_token(const AuthToken *token, const Login *login, bool is_database)
+static bool is_member(const Login *login, const char *group)
 {
-	const char *keyword = token->quoted ? "" : token->string;
-
-	if (strcmp(keyword, "all") == 0)
-		return MATCH_YES;
-	if (token->string[0] == '/')
-		return MATCH_MAYBE;
-	if (!is_database && keyword[0] == '+')
-		return match_if(
-			is_member_of_role_nosuper(get_role_oid(login->role, true), get_role_oid(keyword + 1, true)));
-	if (is_database && strcmp(keyword, "sameuser") == 0)
-		return match_if(strcmp(login->database, login->role) == 0);
-	if (is_database && (strcmp(keyword, "samerole") == 0 || strcmp(keyword, "samegroup") == 0))
-		return MATCH_MAYBE;
-	return match_if(strcmp(token->string, is_database ? login->database : login->role) == 0);
+	return is_member_of_role_nosuper(get_role_oid(login->role, true), get_role_oid(group, true));
 }
 
-static Match match_tokens(const List *tokens, const Login *login, bool is_database)
+static bool match_token(const AuthToken *token, const Login *login, bool is_database)
 {
-	Match best = MATCH_NO;
+	const char *name = is_database ? login->database : login->role;
+
+	if (is_keyword(token, "all"))
+		return true;
+	if (COMPAT_RULES_HAVE_PATTERNS && token->string[0] == '/')
+		return RE_compile_and_execute(cstring_to_text(token->string + 1), (char *) name, (int) strlen(name),
+									  REG_ADVANCED, C_COLLATION_OID, 0, NULL);
+	if (!is_database && !token->quoted && token->string[0] == '+')
+		return is_member(login, token->string + 1);
+	if (is_database && is_keyword(token, "sameuser"))
+		return strcmp(name, login->role) == 0;
+	if (is_database && (is_keyword(token, "samerole") || is_keyword(token, "samegroup")))
+		return is_member(login, name);
+	return strcmp(token->string, name) == 0;
+}
+
+static bool match_tokens(const List *tokens, const Login *login, bool is_database)
+{
 	ListCell *cell;
 
 	foreach (cell, tokens)
-		best = Max(best, match_token(lfirst(cell), login, is_database));
-	return best;
+		if (match_token(lfirst(cell), login, is_database))
+			return true;
+	return false;
 }
 
 static bool is_in_network(const struct sockaddr_storage *address, const void *network, const void *mask)
@@ -112,132 +122,179 @@ static void search_interface(struct sockaddr *network, struct sockaddr *mask, vo
 		is_in_network(search->address, network, search->is_same_host ? (void *) &all_ones : mask);
 }
 
-static Match match_client(const HbaLine *rule, const Login *login)
+/* A name that begins with a dot stands for a whole domain. */
+static bool has_host_name(const struct sockaddr_storage *address, const char *wanted)
+{
+	char name[NI_MAXHOST];
+
+	if (pg_getnameinfo_all(address, sizeof(*address), name, sizeof(name), NULL, 0, NI_NAMEREQD) != 0 ||
+		strlen(name) < strlen(wanted))
+		return false;
+	return pg_strcasecmp(name + (wanted[0] == '.' ? strlen(name) - strlen(wanted) : 0), wanted) == 0;
+}
+
+static bool match_client(const HbaLine *rule, const Login *login)
 {
 	InterfaceSearch search = {login->address, rule->ip_cmp_method == ipCmpSameHost, false};
 
 	if (rule->conntype == ctLocal || login->address == NULL)
-		return match_if(rule->conntype == ctLocal && login->address == NULL);
+		return rule->conntype == ctLocal && login->address == NULL;
 	if (rule->conntype == ctHostGSS || rule->conntype == (login->uses_tls ? ctHostNoSSL : ctHostSSL))
-		return MATCH_NO;
+		return false;
 	if (rule->ip_cmp_method == ipCmpAll)
-		return MATCH_YES;
+		return true;
 	if (rule->ip_cmp_method != ipCmpMask)
-		return match_if(pg_foreach_ifaddr(search_interface, &search) >= 0 && search.is_found);
-	return rule->hostname != NULL ? MATCH_MAYBE
-								  : match_if(is_in_network(login->address, &rule->addr, &rule->mask));
-}
-
-static Match match_rule(const HbaLine *rule, const Login *login)
-{
-	Match database = match_tokens(rule->databases, login, true);
-	Match role = match_tokens(rule->roles, login, false);
-	Match client = database != MATCH_NO && role != MATCH_NO ? match_client(rule, login) : MATCH_NO;
-
-	return Min(client, Min(database, role));
+		return pg_foreach_ifaddr(search_interface, &search) >= 0 && search.is_found;
+	return rule->hostname != NULL ? has_host_name(login->address, rule->hostname)
+								  : is_in_network(login->address, &rule->addr, &rule->mask);
 }
 
 /* ---------------------------------------------------------------- one login */
 
-/* Whether the rule asks for no more than a password that the role has. */
-static bool admits_by_password(const HbaLine *rule, const Login *login)
+/* A line's role may be made from the client's name. */
+static bool has_mapping(const List *maps, const char *map, const Login *login)
 {
+	ListCell *cell;
+
+	foreach (cell, maps)
+	{
+		const IdentLine *line = lfirst(cell);
+		const AuthToken *role = compat_ident_role(line);
+
+		if (strcmp(line->usermap, map) == 0 &&
+			(strstr(role->string, "\\1") != NULL || match_token(role, login, false)))
+			return true;
+	}
+	return false;
+}
+
+/* The nodes and paxosctl can give only a password for paxoskv's own roles. */
+static bool may_admit(const HbaLine *rule, const List *maps, const Login *login)
+{
+	bool has_only_password = strcmp(login->role, RELAY_ROLE) == 0 || strcmp(login->role, DBA_ROLE) == 0;
 	const char *reason;
 	const char *verifier = get_role_password(login->role, &reason);
 
-	if (rule->clientcert != clientCertOff)
+	if (rule->auth_method == uaReject || (has_only_password && rule->clientcert != clientCertOff))
 		return false;
 	if (rule->auth_method == uaSCRAM)
 		return verifier != NULL && get_password_type(verifier) == PASSWORD_TYPE_SCRAM_SHA_256;
-	return rule->auth_method == uaTrust ||
-		   (verifier != NULL && (rule->auth_method == uaMD5 || rule->auth_method == uaPassword));
+	if (rule->auth_method == uaMD5 || rule->auth_method == uaPassword)
+		return verifier != NULL;
+	if (rule->auth_method == uaTrust || has_only_password)
+		return rule->auth_method == uaTrust;
+	if (rule->usermap != NULL && rule->usermap[0] != '\0')
+		return has_mapping(maps, rule->usermap, login);
+	return rule->auth_method != uaPeer || getpwnam(login->role) != NULL;
 }
 
-static bool has_same_method(const HbaLine *a, const HbaLine *b)
-{
-	return a->auth_method == b->auth_method && a->clientcert == b->clientcert &&
-		   strcmp(a->usermap != NULL ? a->usermap : "", b->usermap != NULL ? b->usermap : "") == 0;
-}
-
-/* Returns NULL if the login certainly fails.  The nodes can only give a password. */
-static const HbaLine *find_admitting_rule(const List *rules, const Login *login)
+static const HbaLine *find_rule(const List *rules, const Login *login)
 {
 	ListCell *cell;
 
 	foreach (cell, rules)
 	{
 		const HbaLine *rule = lfirst(cell);
-		Match match = match_rule(rule, login);
 
-		if (match != MATCH_NO && (strcmp(login->role, RELAY_ROLE) == 0 ? admits_by_password(rule, login)
-																	   : rule->auth_method != uaReject))
+		if (match_tokens(rule->databases, login, true) && match_tokens(rule->roles, login, false) &&
+			match_client(rule, login))
 			return rule;
-		if (match == MATCH_YES)
-			break;
 	}
 	return NULL;
 }
 
-static bool has_rule(const List *rules, const HbaLine *rule)
+/* Clients try both with and without TLS, so the rules may begin to demand it. */
+static bool may_work(const Files *files, Login login)
 {
-	ListCell *cell;
-
-	foreach (cell, rules)
-		if (strcmp(((HbaLine *) lfirst(cell))->rawline, rule->rawline) == 0)
-			return true;
-	return false;
-}
-
-/* A client that has needed no password so far may know none, even if its role has one. */
-static bool works_as_well(const HbaLine *rule, const HbaLine *old, const Login *login)
-{
-	bool knows_password = strcmp(login->role, RELAY_ROLE) == 0 || old->auth_method == uaSCRAM ||
-						  old->auth_method == uaMD5 || old->auth_method == uaPassword;
-
-	return has_same_method(rule, old) ||
-		   ((knows_password || rule->auth_method == uaTrust) && admits_by_password(rule, login));
-}
-
-/* Whether the login still works, which "old" has admitted so far. */
-static bool stays_admitted(const Change *change, const Login *login, const HbaLine *old)
-{
-	ListCell *cell;
-
-	foreach (cell, change->after)
+	for (int uses_tls = login.needs_tls; uses_tls <= EnableSSL; uses_tls++)
 	{
-		const HbaLine *rule = lfirst(cell);
-		Match match = match_rule(rule, login);
-		bool admits = match != MATCH_NO && works_as_well(rule, old, login);
+		const HbaLine *rule;
 
-		if (match == MATCH_YES || (match == MATCH_MAYBE && strcmp(rule->rawline, old->rawline) == 0))
-			return admits;
-		if (match == MATCH_MAYBE && !admits && !has_rule(change->before, rule))
-			break;
+		login.uses_tls = uses_tls;
+		if ((rule = find_rule(files->rules, &login)) != NULL && may_admit(rule, files->maps, &login))
+			return true;
 	}
 	return false;
 }
 
-/* Clients try both with and without TLS, so the rules may begin to demand it. */
 static void check_login(const Change *change, Login login, const char *origin)
 {
-	const HbaLine *old = NULL;
-
-	for (int uses_tls = login.needs_tls; old == NULL && uses_tls <= EnableSSL; uses_tls++)
-	{
-		login.uses_tls = uses_tls;
-		old = find_admitting_rule(change->before, &login);
-	}
-	for (int uses_tls = login.needs_tls; old != NULL && uses_tls <= EnableSSL; uses_tls++)
-	{
-		login.uses_tls = uses_tls;
-		if (stays_admitted(change, &login, old))
-			return;
-	}
-	if (old != NULL)
-		ereport(ERROR, (errmsg("the rules would lock out %s, connecting to database \"%s\" from %s",
+	if (may_work(&change->before, login) && !may_work(&change->after, login))
+		ereport(ERROR, (errmsg("the rules would lock out %s, connecting to database \"%s\" from %s" FORCEABLE,
 							   strcmp(login.role, RELAY_ROLE) == 0 ? "the nodes' relay role"
 																   : psprintf("role \"%s\"", login.role),
 							   login.database, origin)));
+}
+
+/* ---------------------------------------------------------------- rules that can never match */
+
+static bool covers_tokens(const List *wide, const List *narrow)
+{
+	int n_covered = 0;
+
+	for (int i = 0; i < list_length(narrow); i++)
+	{
+		const AuthToken *token = list_nth(narrow, i);
+		bool is_covered = false;
+
+		for (int k = 0; k < list_length(wide); k++)
+		{
+			const AuthToken *other = list_nth(wide, k);
+
+			is_covered |= (is_keyword(other, "all") && !is_keyword(token, "replication")) ||
+						  (other->quoted == token->quoted && strcmp(other->string, token->string) == 0);
+		}
+		n_covered += is_covered;
+	}
+	return n_covered == list_length(narrow);
+}
+
+/* Whether each login that matches the narrow rule certainly matches the wide one too. */
+static bool covers(const HbaLine *wide, const HbaLine *narrow)
+{
+	bool are_networks = wide->ip_cmp_method == ipCmpMask && narrow->ip_cmp_method == ipCmpMask &&
+						wide->hostname == NULL && narrow->hostname == NULL;
+
+	return (wide->conntype == narrow->conntype ||
+			(wide->conntype == ctHost && narrow->conntype != ctLocal)) &&
+		   covers_tokens(wide->databases, narrow->databases) && covers_tokens(wide->roles, narrow->roles) &&
+		   (wide->conntype == ctLocal || wide->ip_cmp_method == ipCmpAll ||
+			(are_networks && is_in_network(&narrow->addr, &wide->addr, &wide->mask) &&
+			 is_in_network(&narrow->mask, &wide->mask, &wide->mask)));
+}
+
+/* Monitors can read a message, and a rule's options can have a password. */
+static char *describe_rule(const char *line)
+{
+	int length = (int) strcspn(line, "#=");
+
+	while (length > 0 && isspace((unsigned char) line[length - 1]))
+		length--;
+	return pnstrdup(line, length);
+}
+
+/* Only a new rule counts.  A node's own rule may precede it on purpose, and one with the same method does what it was meant to. */
+static void check_effect(const Change *change, const HbaLine *rule)
+{
+	ListCell *cell;
+
+	foreach (cell, change->before.rules)
+		if (strcmp(((HbaLine *) lfirst(cell))->rawline, rule->rawline) == 0)
+			return;
+	for (cell = list_head(change->after.rules); lfirst(cell) != rule; cell = lnext(change->after.rules, cell))
+	{
+		const HbaLine *earlier = lfirst(cell);
+
+		if (!covers(earlier, rule))
+			continue;
+		if (strstr(earlier->rawline, SHARED_RULE_MARK) != NULL && earlier->auth_method != rule->auth_method)
+			ereport(
+				ERROR,
+				(errmsg(
+					"the rule \"%s\" would have no effect, unless its position is before \"%s\"" FORCEABLE,
+					describe_rule(rule->rawline), describe_rule(earlier->rawline))));
+		return;
+	}
 }
 
 /* ---------------------------------------------------------------- all logins */
@@ -282,33 +339,41 @@ static List *list_relayed_databases(void)
 	return names;
 }
 
-/* Returns NIL after an error in the file, unless that is to be raised. */
-static List *parse_rules(const char *path, bool raises_errors)
+/* Returns the valid lines of pg_hba.conf or pg_ident.conf, and describes the first other one in *error. */
+static List *parse_file(const char *path, bool has_maps, const char **error)
 {
 	FILE *file = compat_open_auth_file(path);
 	List *lines = NIL;
-	List *rules = NIL;
-	const char *error = NULL;
+	List *parsed = NIL;
 	ListCell *cell;
 
 	if (file == NULL)
-		ereport(ERROR, (errcode_for_file_access(), errmsg("could not open file \"%s\": %m", path)));
+	{
+		*error = psprintf("could not open file \"%s\": %m", path);
+		return NIL;
+	}
 	compat_tokenize_auth_file(path, file, &lines);
 	foreach (cell, lines)
 	{
 		TokenizedAuthLine *line = lfirst(cell);
-		HbaLine *rule = line->err_msg == NULL ? parse_hba_line(line, DEBUG3) : NULL;
+		void *entry = line->err_msg != NULL ? NULL
+					  : has_maps            ? (void *) parse_ident_line(line, DEBUG3)
+											: parse_hba_line(line, DEBUG3);
 
-		/* Monitors can read the message, and a rule's options can have a password. */
-		if (rule == NULL && error == NULL)
-			error = psprintf("%s, in \"%.*s\"", line->err_msg, (int) strcspn(line->raw_line, "#="),
-							 line->raw_line);
-		rules = lappend(rules, rule);
+		if (entry != NULL)
+			parsed = lappend(parsed, entry);
+		else if (*error == NULL)
+			*error = psprintf("invalid rule: %s, in \"%s\"", line->err_msg, describe_rule(line->raw_line));
 	}
 	compat_free_auth_file(file);
-	if (error != NULL && raises_errors)
-		ereport(ERROR, (errmsg("invalid rule: %s", error)));
-	return error == NULL ? rules : NIL;
+	return parsed;
+}
+
+static Files parse_files(const char *rules_path, const char *maps_path)
+{
+	const char *ignored = NULL;
+
+	return (Files){parse_file(rules_path, false, &ignored), parse_file(maps_path, true, &ignored)};
 }
 
 /* Other shards choose their roles and addresses themselves, so those are taken from their open connections. */
@@ -333,14 +398,22 @@ static void check_other_shards(const Change *change)
 	SPI_finish();
 }
 
-void lockout_check_present_rules(void)
+void lockout_check_syntax(const char *rules_path, const char *maps_path)
 {
-	(void) parse_rules(HbaFileName, true);
+	const char *error = NULL;
+
+	if (parse_file(rules_path, false, &error) == NIL && error == NULL)
+		error = "pg_hba.conf would have no rules";
+	if (maps_path != NULL)
+		(void) parse_file(maps_path, true, &error);
+	if (error != NULL)
+		ereport(ERROR, (errmsg_internal("%s", error)));
 }
 
-void lockout_check_rules(const char *path, const Document *document)
+void lockout_check_rules(const char *rules_path, const char *maps_path, const Document *document)
 {
-	Change change = {parse_rules(HbaFileName, false), parse_rules(path, true)};
+	Change change = {parse_files(HbaFileName, IdentFileName),
+					 parse_files(rules_path, maps_path != NULL ? maps_path : IdentFileName)};
 	bool relay_needs_tls = paxoskv_settings_require_tls();
 	MembersView *members = palloc(sizeof(MembersView));
 	const List *databases = list_relayed_databases();
@@ -362,4 +435,6 @@ void lockout_check_rules(const char *path, const Document *document)
 	check_from(&change, (Login){document->role, .database = paxoskv_database}, document->client);
 	check_from(&change,
 			   (Login){GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false), .database = paxoskv_database}, "");
+	foreach (cell, change.after.rules)
+		check_effect(&change, lfirst(cell));
 }

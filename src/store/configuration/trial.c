@@ -13,8 +13,10 @@
 #include "common/string.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "nodes/value.h"
 #include "pgtime.h"
 #include "storage/fd.h"
+#include "storage/ipc.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
@@ -33,10 +35,44 @@
 #define TRIAL "PAXOSKV_TRIAL"
 #define COMMAND "\"$" TRIAL "\" -D " DIRECTORY " -c log_line_prefix= -C shared_memory_size 2>&1 </dev/null"
 #define LOADED "paxoskv is loaded"
+#define REJECTED "paxoskv has found no use of "
+
+/*
+ * A library that is loaded discards a setting with its prefix if it does not know the name or accept the value, and only warns.  A worker
+ * cannot take on all kinds of settings, but the postmaster has tried those.
+ */
+static List *list_rejected(void)
+{
+	List *names = NIL;
+
+	for (const ConfigVariable *line = paxoskv_settings_read_files(); line != NULL; line = line->next)
+	{
+		const struct config_generic *setting;
+
+		if (line->name == NULL || strchr(line->name, '.') == NULL)
+			continue;
+		setting = setting_find(line->name);
+		if (setting == NULL ||
+			(setting->source < PGC_S_FILE && (!IsUnderPostmaster || setting->context > PGC_BACKEND)))
+			names = lappend(names, makeString(line->name));
+	}
+	return names;
+}
+
+static void print_rejected(int code, Datum unused)
+{
+	ListCell *cell;
+
+	foreach (cell, code == 0 ? list_rejected() : NIL)
+		printf(REJECTED "%s\n", strVal(lfirst(cell)));
+}
 
 bool trial_is_running(void)
 {
-	return getenv(TRIAL) != NULL && puts(LOADED) >= 0 && fflush(stdout) == 0;
+	if (getenv(TRIAL) == NULL)
+		return false;
+	on_proc_exit(print_rejected, 0);
+	return puts(LOADED) >= 0 && fflush(stdout) == 0;
 }
 
 /* ---------------------------------------------------------------- the settings after the change */
@@ -89,6 +125,21 @@ static List *list_settings(const List *shared)
 	return settings;
 }
 
+const char *trial_find_override(const List *shared, const char *name)
+{
+	const struct config_generic *setting = setting_find(name);
+
+	if (setting != NULL && setting->source == PGC_S_GLOBAL)
+		return "ALTER ROLE ALL";
+	if (strcmp(value_of(list_settings(shared), name, ""), value_of(shared, name, "")) == 0)
+		return NULL;
+	if (setting != NULL && setting->source == PGC_S_ARGV)
+		return "the server's command line";
+	return value_of(add_file(NIL, PG_AUTOCONF_FILENAME, false), name, NULL) != NULL
+			   ? "ALTER SYSTEM"
+			   : "a line at the end of postgresql.conf";
+}
+
 static bool is_on(const List *settings, const char *name)
 {
 	bool result = false;
@@ -134,7 +185,7 @@ static void make_directory(const List *settings)
 }
 
 /* Returns the size of the shared memory, in megabytes. */
-static long run_postmaster(void)
+static long run_postmaster(List **rejected)
 {
 	StringInfo messages = makeStringInfo();
 	bool is_loaded = false;
@@ -143,13 +194,15 @@ static long run_postmaster(void)
 
 	if (setenv(TRIAL, my_exec_path, 1) != 0 || (pipe = OpenPipeStream(COMMAND, "r")) == NULL)
 		ereport(ERROR, (errcode_for_file_access(), errmsg("could not execute \"%s\": %m", my_exec_path)));
-	for (char *line; (line = pg_get_line(pipe, NULL)) != NULL; last = line)
+	for (char *line; (line = pg_get_line(pipe, NULL)) != NULL;)
 	{
 		(void) pg_strip_crlf(line);
 		if (strcmp(line, LOADED) == 0)
 			is_loaded = true;
+		else if (strncmp(line, REJECTED, strlen(REJECTED)) == 0)
+			*rejected = lappend(*rejected, makeString(line + strlen(REJECTED)));
 		else
-			appendStringInfo(messages, " %s", line);
+			appendStringInfo(messages, " %s", last = line);
 	}
 	if (ClosePipeStream(pipe) != 0)
 		ereport(ERROR, (errmsg("the server would not start:%s", messages->data)));
@@ -256,6 +309,34 @@ static void check_libraries(const List *settings, const char *name, const char *
 				  directory[0] != '\0');
 }
 
+/*
+ * Any setting may decide whether a library can be found or a rule is valid, so this worker reloads its configuration from the trial's
+ * directory.  Returns the names of the settings that the libraries reject.
+ */
+static List *begin_session(const List *settings)
+{
+	char *data_directory = DataDir;
+	char *config_file = ConfigFileName;
+	List *volatile rejected = NIL;
+
+	PG_TRY();
+	{
+		DataDir = psprintf("%s/" DIRECTORY, data_directory);
+		ConfigFileName = psprintf("%s/postgresql.conf", DataDir);
+		ProcessConfigFile(PGC_SIGHUP);
+		check_libraries(settings, "session_preload_libraries", "");
+		check_libraries(settings, "local_preload_libraries", "$libdir/plugins/");
+		rejected = list_rejected();
+	}
+	PG_FINALLY();
+	{
+		DataDir = data_directory;
+		ConfigFileName = config_file;
+	}
+	PG_END_TRY();
+	return rejected;
+}
+
 /* The trial opens no socket, because the running server has those.  A setting changes too if its line has been removed. */
 static void check_same_sockets(const List *settings)
 {
@@ -274,24 +355,49 @@ static void check_same_sockets(const List *settings)
 	}
 }
 
-void trial_check_settings(const List *shared, bool is_restart)
+static bool has_override(const List *settings, const List *shared)
+{
+	ListCell *cell;
+
+	foreach (cell, shared)
+		if (strcmp(value_of(settings, setting_name(lfirst(cell)), ""), strchr(lfirst(cell), '=') + 1) != 0)
+			return true;
+	return false;
+}
+
+/* A machine that is smaller than the others overrides a setting because it lacks the memory, so that counts only with its overrides. */
+static List *try_directory(const List *settings, Trial trial)
+{
+	List *rejected = NIL;
+	long megabytes;
+
+	make_directory(settings);
+	megabytes = run_postmaster(&rejected);
+	if (trial != TRIAL_WITHOUT_OVERRIDES)
+		check_memory(settings, megabytes);
+	check_existing_objects(settings);
+	check_log_directory(settings);
+	return list_concat(rejected, begin_session(settings));
+}
+
+List *trial_check_settings(const List *shared, Trial trial)
 {
 	const List *settings = list_settings(shared);
+	List *volatile rejected = NIL;
 
-	if (is_restart)
+	if (trial == TRIAL_RESTART)
 		check_same_sockets(settings);
+	if (trial == TRIAL_WITHOUT_OVERRIDES && !has_override(settings, shared))
+		return NIL;
 	PG_TRY();
 	{
-		make_directory(settings);
-		check_memory(settings, run_postmaster());
+		rejected = try_directory(
+			trial == TRIAL_WITHOUT_OVERRIDES ? list_concat_copy(settings, shared) : settings, trial);
 	}
 	PG_FINALLY();
 	{
 		remove_directory();
 	}
 	PG_END_TRY();
-	check_existing_objects(settings);
-	check_log_directory(settings);
-	check_libraries(settings, "session_preload_libraries", "");
-	check_libraries(settings, "local_preload_libraries", "$libdir/plugins/");
+	return rejected;
 }

@@ -1,5 +1,5 @@
 /*
- * worker.c - the background worker that checks a proposed configuration, and installs the latest version on this node.
+ * worker.c - the background worker that checks a proposed configuration, installs the latest version on this node, and makes trial starts.
  *
  * The consensus worker launches it whenever the log has written one of those rows, and after each reload, because a configuration manager may
  * have overwritten the files.  It reports through that worker's State messages, because a standby can write nothing.
@@ -15,6 +15,7 @@
 #include "store/client/request.h"
 #include "store/configuration/document.h"
 #include "store/shared/clock.h"
+#include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
@@ -28,19 +29,33 @@ typedef struct Job
 	bool has_caught_up;
 	Document *latest;
 	Document *proposal;
+	List *changed; /* the settings that the proposal would change */
 	bool needs_reload;
 } Job;
 
+/* CF8: without a primary, the tables may never catch up. */
 static void read_documents(void *argument)
 {
 	Job *job = argument;
+	struct restore_order restore = job->board.restore;
 	List *versions;
+	ListCell *cell;
 
 	request_check_not_restoring();
-	if (!(job->has_caught_up = store_applied_slot() >= job->board.slot))
+	if (!(job->has_caught_up = store_applied_slot() >= job->board.slot || restore.version != 0))
 		return;
 	versions = documents_read(&job->proposal);
 	job->latest = versions != NIL ? llast(versions) : NULL;
+	foreach (cell, versions)
+	{
+		Document *earlier = lfirst(cell);
+
+		if (earlier->version != restore.version || job->latest->version > restore.replaces)
+			continue;
+		earlier->version = restore.replaces;
+		earlier->is_provisional = true;
+		job->latest = earlier;
+	}
 }
 
 static void install(void *argument)
@@ -49,11 +64,31 @@ static void install(void *argument)
 
 	job->needs_reload = files_install(job->latest);
 	job->board.overrides_rules = files_override_rules();
+	if (files_read()->is_provisional)
+		ereport(ERROR, (errmsg("it keeps an earlier version, until \"paxosctl config-restore\" is repeated "
+							   "and the cluster can record that")));
 }
 
-static void check_proposal(void *argument)
+static void check_restart(void *argument)
 {
-	files_check(((Job *) argument)->proposal);
+	files_check_restart();
+}
+
+static void check_change(void *argument)
+{
+	Job *job = argument;
+	ListCell *cell;
+
+	job->changed = settings_changed(job->proposal->settings, files_read()->settings);
+	foreach (cell, job->changed)
+		if (trial_find_override(job->proposal->settings, setting_name(lfirst(cell))) != NULL)
+			configuration_add_name(job->board.ineffective, setting_name(lfirst(cell)));
+	files_check(job->proposal, !job->proposal->is_forced);
+}
+
+static void check_without_overrides(void *argument)
+{
+	(void) trial_check_settings(((Job *) argument)->proposal->settings, TRIAL_WITHOUT_OVERRIDES);
 }
 
 typedef struct Step
@@ -75,7 +110,10 @@ static void run_in_transaction(void *argument)
 	worker_end_transaction();
 }
 
-/* Returns the message of an error, or "".  A conflict with recovery or a cancel request is no verdict, and ends the worker. */
+/*
+ * Returns the message of an error, or "".  A conflict with recovery or a cancel request is no verdict, and ends the worker.  A disk that is too
+ * full for the trial must not keep a primary from handing over.
+ */
 static const char *try_step(void (*work)(void *job), Job *job)
 {
 	ErrorData *error = worker_try(run_in_transaction, &(Step){work, job});
@@ -83,7 +121,9 @@ static const char *try_step(void (*work)(void *job), Job *job)
 	if (error != NULL && (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK ||
 						  error->sqlerrcode == ERRCODE_QUERY_CANCELED))
 		ReThrowError(error);
-	return error != NULL ? error->message : "";
+	return error == NULL || (work == check_restart && error->sqlerrcode == ERRCODE_DISK_FULL)
+			   ? ""
+			   : error->message;
 }
 
 static void install_latest(Job *job)
@@ -103,6 +143,34 @@ static void install_latest(Job *job)
 	strlcpy(job->board.problem, problem, sizeof(job->board.problem));
 }
 
+static const char *judge_proposal(Job *job)
+{
+	const char *refusal = try_step(job->proposal->is_restart ? check_restart : check_change, job);
+
+	if (refusal[0] != '\0' || job->changed == NIL || job->proposal->is_forced)
+		return refusal;
+	refusal = try_step(check_without_overrides, job);
+	return refusal[0] != '\0' ? psprintf("without its own overrides" FORCEABLE ", %s", refusal) : "";
+}
+
+/* Returns false if the tables are still behind at the deadline. */
+static bool await_documents(Job *job)
+{
+	uint64 deadline = clock_ms() + CATCH_UP_MS;
+
+	for (;; pg_usleep(POLL_US))
+	{
+		CHECK_FOR_INTERRUPTS();
+		job->board = configuration_board_read();
+		if (shmem_is_witness((uint32) paxoskv_node_id) ||
+			(job->board.slot == 0 && job->board.restore.version == 0))
+			return true;
+		run_in_transaction(&(Step){read_documents, job});
+		if (job->has_caught_up || request_time_left(deadline) == 0)
+			return job->has_caught_up;
+	}
+}
+
 static void publish(const ConfigurationBoard *results)
 {
 	ConfigurationBoard *board = &paxos_shared->state.configuration;
@@ -114,32 +182,36 @@ static void publish(const ConfigurationBoard *results)
 	board->checked = results->checked;
 	strlcpy(board->refusal, results->refusal, sizeof(board->refusal));
 	strlcpy(board->problem, results->problem, sizeof(board->problem));
+	strlcpy(board->ineffective, results->ineffective, sizeof(board->ineffective));
+	strlcpy(board->start_problem, results->start_problem, sizeof(board->start_problem));
+	if (board->restore.version == results->restore.version)
+		board->restore.version = 0;
 	LWLockRelease(paxos_shared->status_lock);
 	configuration_board_announce();
 }
 
 void paxoskv_configuration_main(Datum argument)
 {
-	uint64 deadline = clock_ms() + CATCH_UP_MS;
+	Document restart = {.is_restart = true};
 	Job job = {0};
+	ConfigurationBoard *board = &job.board;
 
 	worker_start(NULL);
-	for (;; pg_usleep(POLL_US))
-	{
-		CHECK_FOR_INTERRUPTS();
-		job.board = configuration_board_read();
-		run_in_transaction(&(Step){read_documents, &job});
-		if (job.has_caught_up)
-			break;
-		if (request_time_left(deadline) == 0)
-			return;
-	}
+	if (!await_documents(&job))
+		return;
 	if (job.latest != NULL)
 		install_latest(&job);
-	if (job.proposal != NULL && job.proposal->revision != job.board.checked)
+	if (board->trial_wanted > board->n_done)
+		strlcpy(board->start_problem, try_step(check_restart, &job), sizeof(board->start_problem));
+	/* CF6: a witness cannot read a proposal, and takes each for that of a restart. */
+	restart.revision = board->slot;
+	if (shmem_is_witness((uint32) paxoskv_node_id))
+		job.proposal = &restart;
+	if (job.proposal != NULL && job.proposal->revision != board->checked)
 	{
-		strlcpy(job.board.refusal, try_step(check_proposal, &job), sizeof(job.board.refusal));
-		job.board.checked = job.proposal->revision;
+		board->ineffective[0] = '\0';
+		strlcpy(board->refusal, judge_proposal(&job), sizeof(board->refusal));
+		board->checked = job.proposal->revision;
 	}
-	publish(&job.board);
+	publish(board);
 }

@@ -534,8 +534,6 @@ extern struct state_details own_details(const ConsensusWorker *consensus);
 extern void own_configuration_read(void);
 extern const char *own_configuration(void);
 extern struct state_details own_configuration_details(void);
-/* Appends to a list in a struct configuration_report. */
-extern void own_configuration_add_name(char names[STATE_NAMES_MAX], const char *name);
 
 /* ---------------------------------------------------------------- shared_configuration.c */
 

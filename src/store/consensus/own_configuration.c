@@ -166,13 +166,6 @@ static const char *configured_value(struct config_generic *setting, const Config
 	return value;
 }
 
-void own_configuration_add_name(char names[STATE_NAMES_MAX], const char *name)
-{
-	if (names[0] != '\0')
-		strlcat(names, ", ", STATE_NAMES_MAX);
-	strlcat(names, name, STATE_NAMES_MAX);
-}
-
 /* Returns the last line that sets it, or NULL. */
 static const ConfigVariable *find_line(const ConfigVariable *lines, const char *name, bool only_shared)
 {
@@ -200,6 +193,9 @@ static int compare_with_running(struct config_generic *setting, const ConfigVari
 	int running;
 	int wanted;
 
+	/* PostgreSQL itself overrides a value of wal_buffers or its like that asks it to choose one. */
+	if (setting->source == PGC_S_OVERRIDE && pg_str_endswith(setting->name, "_buffers"))
+		return (setting->status & GUC_PENDING_RESTART) != 0;
 	/* The flag stays set if a line is added and then removed again. */
 	if (!follows_primary(setting) && !is_raised)
 		return (setting->status & GUC_PENDING_RESTART) != 0 && setting->source <= PGC_S_FILE &&
@@ -218,14 +214,15 @@ static void note_changes(struct config_generic *setting, const ConfigVariable *l
 	const ConfigVariable *shared = find_line(lines, setting->name, true);
 	int change = setting->context == PGC_POSTMASTER ? compare_with_running(setting, lines) : 0;
 
-	if (shared != NULL && (shared != find_line(lines, setting->name, false) ||
-						   (setting->source > PGC_S_FILE && !follows_primary(setting))))
-		own_configuration_add_name(report->overridden, setting->name);
+	if (shared != NULL &&
+		(shared != find_line(lines, setting->name, false) || setting->source == PGC_S_ARGV ||
+		 configuration_is_overruled(setting, shared->value)))
+		configuration_add_name(report->overridden, setting->name);
 	/* "paxosctl join" sets this on the first node, where it matters only if the log is lost. */
 	if (change == 0 || strcmp(setting->name, "paxoskv.join") == 0)
 		return;
 	report->only_lowers = change < 0 && (report->only_lowers || report->pending[0] == '\0');
-	own_configuration_add_name(report->pending, setting->name);
+	configuration_add_name(report->pending, setting->name);
 }
 
 /* Spaces and quotes in a list do not matter, and neither does the order of libraries. */
@@ -297,6 +294,9 @@ void own_configuration_read(void)
 	pg_atomic_fetch_add_u64(&paxos_shared->state.changes, 1);
 	(void) add_entry(text, "pg_hba.conf", false, hash_rules());
 	add_settings(text);
+	/* CF9: a reload has checked all settings but those that await a restart. */
+	if (details.configuration.pending[0] != '\0' || configuration_board_read().start_problem[0] != '\0')
+		(void) configuration_board_request_trial();
 	strlcpy(configuration, text->data, sizeof(configuration));
 	details.ssl_ends_at = EnableSSL ? tls_file_ends_at(GetConfigOption("ssl_cert_file", false, false)) : 0;
 	MemoryContextSwitchTo(caller);

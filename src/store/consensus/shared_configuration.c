@@ -41,8 +41,10 @@ void shared_configuration_describe(const ConsensusWorker *consensus, struct conf
 	report->port = restart_is_draining() ? 0 : (uint32) PostPortNumber;
 	strlcpy(report->refusal, board.refusal, sizeof(report->refusal));
 	strlcpy(report->problem, board.problem, sizeof(report->problem));
+	strlcpy(report->ineffective, board.ineffective, sizeof(report->ineffective));
+	strlcpy(report->start_problem, board.start_problem, sizeof(report->start_problem));
 	if (board.overrides_rules)
-		own_configuration_add_name(report->overridden, "pg_hba.conf");
+		configuration_add_name(report->overridden, "pg_hba.conf");
 	/*
 	 * If the promotion for which it was restarted does not come, another restart lets it accept connections again.  The name
 	 * "hot_standby" replaces the list, which might have no room for another.
@@ -53,7 +55,10 @@ void shared_configuration_describe(const ConsensusWorker *consensus, struct conf
 		report->only_lowers = false;
 	}
 	if (consensus->now_ms < board.order_until_ms)
+	{
 		report->order = board.order;
+		report->restore = board.restore_order;
+	}
 }
 
 /* The order names one run of the server, so it cannot take effect twice. */
@@ -84,15 +89,21 @@ void shared_configuration_heard(const struct configuration_report *report)
 {
 	if (report->slot != 0)
 		configuration_board_note(report->slot, false);
+	if (report->restore.version != 0)
+		configuration_board_request_restore(report->restore);
 	follow_order(report->order);
 }
 
-/* A node that is about to be cloned may have another system's tables, or none.  One that has read a version since its start has the right ones. */
+/*
+ * A node that is about to be cloned may have another system's tables, or none.  One that has read a version since its start has the right
+ * ones.  A restore cannot wait for a stream, and a witness reads no version.
+ */
 static bool has_tables(const ConfigurationBoard *board)
 {
 	if (RecoveryInProgress())
-		return HotStandbyActive() && !shmem_is_witness((uint32) paxoskv_node_id) &&
-			   (board->version != 0 ||
+		return HotStandbyActive() &&
+			   (board->version != 0 || board->restore.version != 0 ||
+				shmem_is_witness((uint32) paxoskv_node_id) ||
 				(pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_STREAMS) != 0);
 	return paxos_shared->report.database == DATABASE_READY &&
 		   pg_atomic_read_u32(&paxos_shared->backup.lacks_state) == 0;

@@ -106,8 +106,10 @@ static const WorkerType worker_types[] = {
 					  BEFORE_RECOVERY, .connects_itself = true, .wait_event = "PaxoskvRelay"},
 	[COPY_CHECKER] = {"paxoskv copy checker", "paxoskv_copy_checker_main", PERMANENT, PHYSICAL_ONLY,
 					  BEFORE_RECOVERY, .connects_itself = true, .wait_event = "PaxoskvStorage"},
+	/* It has to read catalogs without a primary, and on a witness, which takes an empty search path for that of a dump. */
 	[CONFIGURATION_WORKER] = {"paxoskv configurator", "paxoskv_configuration_main", FOR_ONE_JOB, BOTH_MODES,
-							  DURING_RECOVERY, .election_timeouts = 5},
+							  DURING_RECOVERY, .election_timeouts = 5,
+							  .settings = {{"search_path", "pg_catalog"}, {"paxoskv.standby_reads", "off"}}},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");

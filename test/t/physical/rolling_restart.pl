@@ -15,7 +15,7 @@ sub ctl { my ($ids, @words) = @_; my ($status, $out, $err) = PaxosKV::Ctl->new($
 sub everywhere { my ($sql) = @_; return join ' ', map { $cluster->query($_, $sql) } $cluster->ids; }
 my @all = ($cluster->standbys, $primary);
 
-like(ctl(\@all, qw(settings set work_mem 9MB fsync off)), qr/^0 .*Node 1 overrides fsync/s, 'the command finds the primary among its hosts');
+like(ctl(\@all, qw(settings set --force work_mem 9MB fsync off)), qr/^0 .*Node 1 overrides fsync/s, 'the command finds the primary among its hosts');
 is(everywhere('SHOW work_mem'), '9MB 9MB 9MB', '... and the standbys apply the change');
 like(ctl([ $all[0] ], qw(settings reset fsync)), qr/^2 .*is a standby/, 'a standby without credentials refers to the primary');
 like(ctl(\@all, qw(rules add), 'host shop all all reject', 1), qr/^2 .*would lock out the nodes' relay role.*"shop"/s, 'a rule cannot lock out the nodes');
