@@ -422,15 +422,20 @@ static struct settings settings_for(const struct connection *connection)
 	return settings;
 }
 
-/* Returns the new value of "options", which must outlive the settings. */
-static char *add_options(struct settings *settings, const char *more_options)
+static const char *given_options(const struct settings *settings)
 {
 	const char *given = setting(settings, "options");
-	char *options;
 
 	if (given == NULL)
 		given = getenv("PGOPTIONS");
-	options = format_text("%s %s", given != NULL ? given : "", more_options);
+	return given != NULL ? given : "";
+}
+
+/* Returns the new value of "options", which must outlive the settings. */
+static char *add_options(struct settings *settings, const char *before, const char *after)
+{
+	char *options = format_text("%s %s %s", before, given_options(settings), after);
+
 	set(settings, "options", options);
 	return options;
 }
@@ -441,7 +446,7 @@ struct connection connection_duplicate(const struct connection *connection, cons
 
 	/* A pooler would reject even blank options. */
 	if (more_options[0] != '\0')
-		(void) add_options(&copy.settings, more_options);
+		(void) add_options(&copy.settings, "", more_options);
 	copy.server = NULL;
 	copy.schema = copy.functions = copy.version = NULL;
 	return copy;
@@ -449,8 +454,12 @@ struct connection connection_duplicate(const struct connection *connection, cons
 
 struct connection connection_to_node(const struct connection *model, struct node *node)
 {
-	struct connection single = {
-		.settings = model->settings, .nodes = node, .n_nodes = 1, .pinned = true, .connect_ms = NEVER};
+	struct connection single = {.settings = model->settings,
+								.nodes = node,
+								.n_nodes = 1,
+								.pinned = true,
+								.connect_ms = NEVER,
+								.keeps_defaults = model->keeps_defaults};
 
 	/* The model's lists name all of its nodes.  An empty value makes libpq use its default. */
 	set(&single.settings, "host", "");
@@ -549,7 +558,7 @@ static enum wake handshake(PGconn *server, int64_t until)
 }
 
 /* libpq reports no SQLSTATE for a failed connection, but a pooler names the startup parameter that it rejects. */
-static bool rejects_relay_option(const PGconn *server)
+static bool rejects_options(const PGconn *server)
 {
 	return strstr(PQerrorMessage(server), "options") != NULL;
 }
@@ -576,18 +585,16 @@ static PGconn *start_connection(const struct settings *settings, bool as_stand_i
 	return server;
 }
 
-/* One node; a password that it turns out to want is asked for once. */
-static enum reach connect_node(struct connection *connection, int64_t until)
+/* Connects to one node, and asks once for a password if that needs one.  Sets *defaults to NULL if a pooler rejects startup options. */
+static enum reach connect_node(struct connection *connection, const char **defaults, int64_t until)
 {
-	/* The first option alone would make a session on a secondary read-only, and paxos_resync() would fail. */
-	static const char no_relay[] = "-c paxoskv.relay=off -c default_transaction_read_only=off";
-	bool avoids_relay = connection->avoids_relay;
+	const char *relay = connection->avoids_relay ? "-c paxoskv.relay=off" : "";
 	bool as_stand_in = false;
 
 	while (true)
 	{
 		struct settings settings = settings_for(connection);
-		char *options = avoids_relay ? add_options(&settings, no_relay) : NULL;
+		char *options = *defaults != NULL ? add_options(&settings, *defaults, relay) : NULL;
 		int64_t own = connection->connect_ms == NEVER ? NEVER : now_ms() + connection->connect_ms;
 		enum wake wake;
 
@@ -604,8 +611,8 @@ static enum reach connect_node(struct connection *connection, int64_t until)
 		}
 		if (PQstatus(connection->server) == CONNECTION_OK)
 			return REACH_YES;
-		if (avoids_relay && rejects_relay_option(connection->server))
-			avoids_relay = false;
+		if (*defaults != NULL && rejects_options(connection->server))
+			*defaults = NULL;
 		else if (!as_stand_in && needs_stand_in(connection->server))
 			as_stand_in = true;
 		else if (connection->ask_password && PQconnectionNeedsPassword(connection->server) &&
@@ -649,10 +656,28 @@ static char *explain_absence(const PGresult *row)
 					   here);
 }
 
-static enum reach identify(struct connection *connection, int64_t until)
+/* An ordinary role may depend on its default role for its privileges, but a superuser could only lose some. */
+#define NO_DEFAULT_ROLE                                                                                      \
+	"(SELECT pg_catalog.count(pg_catalog.set_config('role', 'none', false)) FROM pg_catalog.pg_roles WHERE " \
+	"rolsuper"                                                                                               \
+	" AND rolname OPERATOR(pg_catalog.=) session_user AND rolname OPERATOR(pg_catalog.<>) current_user) "    \
+	"OPERATOR(pg_catalog.>=) 0"
+
+/* A longer timeout may be needed for distant nodes, so no startup option can replace it. */
+#define NO_SHORT_COMMIT_TIMEOUT                                                                              \
+	"(SELECT pg_catalog.count(pg_catalog.set_config('paxoskv.commit_timeout', '5s', false))"                 \
+	" WHERE pg_catalog.current_setting('paxoskv.commit_timeout', true) OPERATOR(pg_catalog.~) "              \
+	"'^[0-9]{1,3}ms$') OPERATOR(pg_catalog.>=) 0"
+
+/* Unless the session is a pooler's or the user's, this also overrides the defaults that no startup option can. */
+static enum reach identify(struct connection *connection, bool overrides, int64_t until)
 {
-	char *text = format_text("%s%s", identity,
-							 connection->lifts_transaction_timeout ? " WHERE " NO_TRANSACTION_TIMEOUT : "");
+	const char *given = given_options(&connection->settings);
+	char *text =
+		!overrides ? copy_text(identity)
+				   : format_text("%s WHERE " NO_TRANSACTION_TIMEOUT " AND %s AND %s", identity,
+								 strstr(given, "role=") == NULL ? NO_DEFAULT_ROLE : "true",
+								 strstr(given, "commit_timeout=") == NULL ? NO_SHORT_COMMIT_TIMEOUT : "true");
 	const struct query query = {.text = text};
 	PGresult *row = NULL;
 	enum wake wake = query_send(connection->server, &query, until);
@@ -684,13 +709,25 @@ static enum reach identify(struct connection *connection, int64_t until)
 
 enum reach connection_open(struct connection *connection, int64_t until)
 {
+	const char *defaults = connection->keeps_defaults ? NULL : SESSION_OPTIONS;
+	int at = connection->at;
+	bool may_time_out;
 	enum reach reach;
 
 	if (connection->server != NULL)
 		return REACH_YES;
-	reach = connect_node(connection, until);
+	reach = connect_node(connection, &defaults, until);
+	may_time_out = reach == REACH_YES && defaults != NULL && PQserverVersion(connection->server) >= 170000;
 	if (reach == REACH_YES)
-		reach = identify(connection, until);
+		reach = identify(connection, defaults != NULL, until);
+	/* A short transaction_timeout can end even the statement that turns it off.  This server is now known to accept that option. */
+	if (reach == REACH_NO && may_time_out && now_ms() < until)
+	{
+		defaults = SESSION_OPTIONS " -c transaction_timeout=0";
+		connection->at = at;
+		if ((reach = connect_node(connection, &defaults, until)) == REACH_YES)
+			reach = identify(connection, defaults != NULL, until);
+	}
 	if (reach == REACH_INTERRUPTED)
 		connection_leave(connection, NULL);
 	return reach;

@@ -14,6 +14,20 @@
 #include "arguments.h"
 #include "memory.h"
 
+/*
+ * Every session starts with these, so that no default of its role, its database or the server can break a command.  The user's own options
+ * come later, and take precedence.  A command that cannot allow that repeats these with connection_duplicate().
+ */
+#define SESSION_OPTIONS                                                                                      \
+	"-c default_transaction_isolation=read\\ committed -c default_transaction_read_only=off "                \
+	"-c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 "                     \
+	"-c idle_session_timeout=0 -c exit_on_error=off -c client_min_messages=notice -c row_security=on "       \
+	"-c datestyle=ISO -c intervalstyle=postgres -c bytea_output=hex -c extra_float_digits=1 "                \
+	"-c standard_conforming_strings=on -c array_nulls=on -c quote_all_identifiers=off "                      \
+	"-c local_preload_libraries= -c paxoskv.standby_reads=off"
+/* For a session that must stay on the node that it has reached. */
+#define DIRECT_OPTIONS SESSION_OPTIONS " -c paxoskv.relay=off"
+
 /* A true condition that turns off transaction_timeout.  Servers before PostgreSQL 17 would reject that as a startup option. */
 #define NO_TRANSACTION_TIMEOUT                                                                               \
 	"(SELECT pg_catalog.count(pg_catalog.set_config('transaction_timeout', '0', false)) "                    \
@@ -52,10 +66,10 @@ struct connection
 	bool ask_password;         /* unless --no-password */
 	bool avoids_relay;         /* sets paxoskv.relay=off, if the server accepts that option */
 	bool accepts_plain_server; /* without the extension; "version" is then empty */
-	bool lifts_transaction_timeout;
-	PGconn *server;          /* NULL: none */
-	int encoding;            /* of what came from there last */
-	char sqlstate[6];        /* of the last statement's error, or "" */
+	bool keeps_defaults;       /* omits SESSION_OPTIONS, for a session that runs the user's own SQL */
+	PGconn *server;            /* NULL: none */
+	int encoding;              /* of what came from there last */
+	char sqlstate[6];          /* of the last statement's error, or "" */
 	bool has_restore_failed; /* that error is one of a restore's worker, which has ended without committing */
 	char *schema;            /* where the functions are, as SQL writes it */
 	char *functions;         /* their names, each between spaces */

@@ -37,7 +37,6 @@ write_file(1, $_, 'nobody') for qw(bin/push banned prices.csv);
 write_file(1, 'paxoskv_shared.conf', "work_mem = '6MB'", "app.key = 'hidden'");
 write_file(1, 'pg_hba.conf', "host shop app 127.0.0.1/32 scram-sha-256\t# shared by paxoskv", 'local all app scram-sha-256', 'local all nobody,@banned reject', 'local all all trust');
 on(1, <<"SQL");
-ALTER SYSTEM SET log_statement = 'mod';
 ALTER SYSTEM SET max_worker_processes = 30;
 CREATE ROLE app LOGIN PASSWORD 'apple';
 CREATE ROLE audited;
@@ -61,7 +60,7 @@ SQL
 on(1, q{ALTER DATABASE old SET app.shop = E'caf\xe9'}, 'old');
 $cluster->node(1)->restart;
 like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 /, 'a server with many dependencies begins a cluster');
-on(1, "ALTER SYSTEM SET work_mem = '7MB'");
+on(1, "ALTER SYSTEM SET work_mem = '7MB'; ALTER SYSTEM SET log_statement = 'mod'");
 
 subtest 'a machine that lacks them' => sub {
 	local $ENV{LOCPATH};
@@ -138,7 +137,8 @@ subtest 'a machine that has followed the hints' => sub {
 	is(on(2, "SELECT string_agg(setting, ' ' ORDER BY seqno) FROM pg_file_settings WHERE name IN ('work_mem', 'app.key')") =~ s/(\S+) (\S+)$/join ' ', sort $1, $2/er,
 		'5MB 6MB hidden', "... in no other layer, and without the member's override");
 	my $automatic = "SELECT string_agg(name || ' ' || setting, ', ' ORDER BY name) FROM pg_file_settings WHERE sourcefile ~ 'auto.conf'";
-	is(on(2, $automatic), 'log_statement mod, max_worker_processes 44', 'ALTER SYSTEM values stay in their layer');
+	is(on(2, $automatic), 'log_statement mod', 'later ALTER SYSTEM values stay in their layer');
+	is(on(2, 'SHOW max_worker_processes'), 44, '... and earlier ones are shared');
 	on($_, 'ALTER SYSTEM RESET log_statement; SELECT pg_reload_conf()') for 1, 2;
 	$cluster->comes_to_show($_, 'SHOW log_statement', 'ddl', "... so that a reset has the same effect on node $_") for 1, 2;
 };

@@ -81,7 +81,6 @@ subtest 'join' => sub {
 };
 
 subtest 'restore' => sub {
-	in_database(1, 'ALTER DATABASE :"DBNAME" RESET role');
 	in_database(1, q{SELECT paxos_put('apple', 'green')});
 	$cluster->stop(1);
 	my $backup = PostgreSQL::Test::Utils::tempdir() . '/backup';

@@ -62,6 +62,9 @@ subtest 'settings and restarts' => sub {
 	like($cluster->ctl(3, 'settings'), qr/^0 .*lock_timeout/s, "... which shows the cluster's settings");
 	$cluster->ctl(1, 'settings', 'set', 'max_files_per_process', 500);
 	my $started = on(3, 'SELECT pg_postmaster_start_time()');
+	on(3, q{ALTER SYSTEM SET shared_buffers = '4TB'});
+	like($cluster->ctl(3, 'restart', '--all'), qr/^2 .*On node 3, the server would need/s, 'it makes a trial start like the others');
+	on(3, 'ALTER SYSTEM RESET shared_buffers');
 	like($cluster->ctl(3, 'restart', '--all'), qr/^0 .*moving the primary from node 1 to node 2/s, 'a rolling restart');
 	isnt(on(3, 'SELECT pg_postmaster_start_time()'), $started, '... includes it');
 	comes_to_be_healthy($cluster, 2, '... and leaves the cluster healthy');

@@ -1,4 +1,4 @@
-# The settings and login rules that all nodes share, and "paxosctl restart", in a cluster of keys (CF1 to CF6).
+# The settings and login rules that all nodes share, and "paxosctl restart", in a cluster of keys (CF1 to CF10).
 
 use strict;
 use warnings;
@@ -59,6 +59,10 @@ subtest 'refusals' => sub {
 		[ [ qw(settings set shared_preload_libraries), '' ], qr/would start without paxoskv/ ],
 		[ [ qw(settings set shared_preload_libraries), 'paxoskv, absent' ], qr/would not start.*absent/ ],
 		[ [qw(settings set session_preload_libraries absent)], qr/absent/ ],
+		[ [qw(settings set session_preload_libraries absent --force)], qr/absent/ ],
+		[ [ qw(settings set auto_explain.log_min_duraton 1s shared_preload_libraries), 'paxoskv, auto_explain' ], qr/"auto_explain.log_min_duraton" is unknown to its library/ ],
+		[ [ qw(settings set pg_stat_statements.max 1 shared_preload_libraries), 'pg_stat_statements, paxoskv' ], qr/"pg_stat_statements.max" .* invalid value/ ],
+		[ [qw(settings set auto_explain.log_analyse on session_preload_libraries auto_explain)], qr/"auto_explain.log_analyse" is unknown/ ],
 		[ [qw(settings set max_connections 7)], qr/On node 3, the server would not start.*superuser_reserved_connections/ ],
 		[ [qw(settings set shared_buffers 4TB)], qr/MB of shared memory/ ],
 		[ [qw(settings set max_worker_processes 2)], qr/max_worker_processes to be at least/ ],
@@ -67,6 +71,8 @@ subtest 'refusals' => sub {
 		[ [ qw(rules add), 'host all all 10.0.0.0/8 trust \\' ], qr/invalid rule/ ],
 		[ [ qw(rules add), 'local all all reject' ], qr/would lock out role "$superuser".*Unix-domain socket/ ],
 		[ [ qw(rules add), 'local all all scram-sha-256' ], qr/would lock out role/ ],
+		[ [ qw(rules add), 'local samerole,sameuser,postgres all peer map=absent' ], qr/would lock out role/ ],
+		[ [ qw(rules add), 'map incomplete line' ], qr/invalid rule: missing entry/ ],
 		[ [ qw(rules remove 5) ], qr/no such shared rule/ ],
 		[ [qw(config-restore 99)], qr/no version 99/ ])
 	{
@@ -77,12 +83,45 @@ subtest 'refusals' => sub {
 	$cluster->query(3, 'ALTER SYSTEM RESET superuser_reserved_connections');
 };
 
+subtest 'overrides' => sub {
+	my $alter = sub { for my $id ($cluster->ids) { $cluster->query($id, "ALTER SYSTEM $_") for @_; reload($id); } };
+	$alter->(q{SET temp_buffers = '2MB'});
+	like(ctl(qw(settings set app.other on temp_buffers 3MB)), qr/^2 .*temp_buffers would have no effect.*ALTER SYSTEM.*--force/s, 'a value that each node overrides is refused');
+	like(ctl(qw(settings set temp_buffers 2MB)), qr/^0 /, '... unless it is the same');
+	like(ctl(qw(settings set temp_buffers 3MB --force)), qr/^0 .*Node 1 overrides temp_buffers/s, '... or forced');
+	$alter->('RESET temp_buffers');
+	$cluster->query($_, 'ALTER ROLE ALL SET geqo_effort = 3') for $cluster->ids;
+	like(ctl(qw(settings set geqo_effort 4)), qr/^2 .*no effect.*ALTER ROLE ALL/s, 'a default of all roles is an override too');
+
+	my $libraries = $cluster->query(1, 'SHOW shared_preload_libraries');
+	$alter->("SET shared_preload_libraries = $libraries");
+	like(ctl(qw(settings set shared_preload_libraries), 'paxoskv, absent'), qr/^2 .*without its own overrides.*would not start.*absent/s, 'an overridden value is tried too');
+	ctl(qw(settings set --force shared_preload_libraries), 'paxoskv, absent');
+	$cluster->query(3, 'ALTER SYSTEM RESET shared_preload_libraries');
+	reload(3);
+	my $problems = q{SELECT count(*) FROM paxos_health() WHERE problem ~ 'Node 3 may not start again.*absent'};
+	ok(await_value(1, $problems, 1), 'health reports a node that has lost the override which it needs');
+	like(ctl(qw(settings reset shared_preload_libraries temp_buffers)), qr/^0 /, '... until the change is undone');
+	await_value(1, $problems, 0);
+	$alter->('RESET shared_preload_libraries');
+};
+
+subtest 'the settings are tried together' => sub {
+	my $directory = PostgreSQL::Test::Utils::tempdir();
+	symlink $cluster->node(1)->config_data('--pkglibdir') . '/auto_explain.so', "$directory/site_explain.so" or die $!;
+	like(ctl(qw(settings set session_preload_libraries site_explain dynamic_library_path), "\$libdir:$directory"), qr/^0 /, 'a library is found through a new path');
+	like(ctl(qw(settings reset dynamic_library_path)), qr/^2 .*site_explain/s, '... which it then needs');
+	unlink "$directory/site_explain.so" or die $!;
+	ok(!run_log([ qw(psql -X -c), '', $cluster->node(2)->connstr('postgres') ]), 'without that library, no session can begin');
+	like(ctl(qw(settings reset session_preload_libraries dynamic_library_path)), qr/^0 /, '... but paxosctl can undo the setting');
+};
+
 subtest 'only superusers' => sub {
 	$cluster->query(
 		1, q{CREATE ROLE admin IN ROLE paxoskv_admin; CREATE ROLE writer IN ROLE paxoskv_writer;
-		GRANT EXECUTE ON FUNCTION paxoskv.configure, paxoskv.lock_configuration, paxoskv.restart_node TO admin});
+		GRANT EXECUTE ON FUNCTION paxoskv.configure, paxoskv.lock_configuration, paxoskv.restart_node, paxoskv.restore_configuration TO admin});
 	is($cluster->try(1, "SET ROLE admin; SELECT $_")->{state}, '42501', "an administrator of keys cannot call $_")
-		for q{paxoskv.configure('{}', '{}', 4)}, 'paxoskv.restart_node(1, now(), false)', q{paxoskv.lock_configuration('', 1)},
+		for q{paxoskv.configure('{}', '{}', 4)}, 'paxoskv.restart_node(1, now(), false)', 'paxoskv.restore_configuration(1)', q{paxoskv.lock_configuration('', 1)},
 		q{paxos_put('configuration/9', '', 'paxoskv:cluster')};
 	my $key = sprintf 'configuration/%020d', 1;
 	is($cluster->try(1, "SET ROLE writer; SELECT $_")->{state}, '42501', "other roles cannot read it with $_")
@@ -116,6 +155,25 @@ subtest 'rules' => sub {
 
 	my ($status) = $ctl->run_with("\xEF\xBB\xBF# all rules\r\nlocal all guest \\\r\n  trust # for now\r\n\r\n", qw(rules set -));
 	is($status . $admits->(), '0yyy', 'a file replaces all of them');
+	($status) = $ctl->run_with("# all rules\rlocal all guest \\\r  reject\r", qw(rules set -));
+	is($status . $admits->(), '0nnn', '... whatever its line ends');
+	like(join(' ', $ctl->run_with("\xFF\xFE#\0\n\0", qw(rules set -))), qr/^2 .*UTF-16/s, '... but not in UTF-16');
+	like(ctl(qw(rules add), 'local postgres guest trust'), qr/^2 .*"local postgres guest trust" would have no effect.*"local all guest/s, 'a rule that an earlier one hides is refused');
+	like(join(' ', $ctl->run_with("host all all 10.0.0.0/8 reject\nhostssl shop app 10.1.0.0/16 trust\n", qw(rules set -))), qr/^2 .*no effect/s, '... also within a network');
+	like(join(' ', $ctl->run_with("host all all 10.0.0.0/16 reject\nhost all all 10.0.0.0/8 trust\nhost replication all 10.0.0.0/16 trust\n", qw(rules set -))), qr/^0 /,
+		'... but not one that is hidden only in part');
+
+	append_to_file(file(2, 'pg_ident.conf'), "visitors $superuser guest\nunused $superuser guest\n");
+	like(ctl(qw(rules add), 'local all guest peer map=visitors'), qr/^0 /, "a rule names one node's user map");
+	is($admits->(), 'yyy', '... which is shared with it');
+	like(ctl(qw(-At rules)), qr/map=visitors\n5\|map visitors $superuser guest\n\z/, '... and listed');
+	like(ctl(qw(rules remove 5)), qr/^0 /, '... and can be removed');
+	is($admits->(), 'nyn', "... which leaves the node's own line");
+
+	like(ctl(qw(rules add), 'local all all peer', 1), qr/^0 /, 'a stricter method is no lockout if it can admit the administrator');
+	like(ctl(qw(rules add), 'local all all trust', 1), qr/^0 /, '... and a laxer one');
+	like(ctl(qw(rules remove 1)), qr/^0 /, '... can be taken back');
+	ctl(qw(rules remove 1));
 };
 
 subtest 'a node that was down' => sub {
@@ -133,6 +191,18 @@ subtest 'a node that was down' => sub {
 	await_value(1, 'SELECT count(problem) FROM paxoskv.stat_configuration', 0);
 	$cluster->query(3, 'ALTER SYSTEM RESET superuser_reserved_connections');
 	reload(3);
+};
+
+subtest 'without a majority' => sub {
+	my $good = version();
+	ctl(qw(settings set work_mem 12MB));
+	$cluster->stop($_) for 1, 3;
+	await_value(2, 'SELECT quorum FROM paxos_status()', 'f');
+	my $run = PaxosKV::Ctl->new($cluster, 2)->start(qw(-T 60 config-restore), $good);
+	ok(await_value(2, 'SHOW work_mem', '11MB'), 'a node restores an earlier version by itself');
+	$cluster->start($_) for 1, 3;
+	like(join(' ', PaxosKV::Ctl::finish($run)), qr/^0 .*version ${\($good + 2)}\./s, '... and the command records it as soon as it can');
+	ok(await_value($_, 'SHOW work_mem', '11MB'), "... for node $_") for 1, 3;
 };
 
 subtest 'restarts' => sub {
@@ -174,6 +244,8 @@ subtest 'changes as people make them' => sub {
 	$cluster->query(3, 'CREATE ROLE link LOGIN IN ROLE paxoskv_shard');
 	my $link = PaxosKV::Wire->new($cluster->node(3), user => 'link', database => $cluster->database);
 	like(ctl(qw(rules add), 'local all link reject', 1), qr/^2 .*would lock out role "link"/s, 'a rule cannot lock out another shard');
+	like(ctl(qw(rules add --force), 'local all link reject', 1), qr/^0 /, '... unless it is forced');
+	is(everywhere(q{SELECT count(*) FROM pg_hba_file_rules WHERE user_name = '{link}'}), '1 1 1', '... which all nodes then apply');
 	$ctl->run_with(qq{host "one \\\n two\\\nthree" all 192.0.2.0/24 reject\n}, qw(rules set -));
 	is(everywhere(q{SELECT database FROM pg_hba_file_rules WHERE database::text ~ 'three'}), join(' ', ('{"one  twothree"}') x 3), 'a continued line keeps its text');
 	is($cluster->query(1, 'SET max_parallel_workers = 1000; SELECT current_setting($$max_worker_processes$$)::int - current_setting($$max_parallel_workers$$)::int'),

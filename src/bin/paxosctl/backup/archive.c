@@ -626,7 +626,7 @@ enum exit_status run_archive(struct session *session, const struct arguments *ar
 								.directory = arguments->words[0],
 								.name = option_or(arguments, OPTION_NAME, "default"),
 								.lock_fd = -1,
-								.connection = connection_duplicate(&session->connection, STREAMING_OPTIONS),
+								.connection = connection_duplicate(&session->connection, DIRECT_OPTIONS),
 								.sync_ms = NEVER};
 	bool stopped_cleanly;
 

@@ -191,7 +191,7 @@ static enum exit_status take_backup(struct session *session, const struct argume
 	char *resolved = is_stdout ? NULL : realpath(arguments->words[0], NULL);
 	const char *path = resolved != NULL ? resolved : arguments->words[0];
 	char *temporary = is_stdout ? copy_text(path) : format_text("%s.%d.partial", path, (int) getpid());
-	struct connection connection = connection_duplicate(&session->connection, STREAMING_OPTIONS);
+	struct connection connection = connection_duplicate(&session->connection, DIRECT_OPTIONS);
 	struct contents contents = {0};
 	struct file_writer *writer;
 	bool done;

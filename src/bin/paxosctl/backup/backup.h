@@ -8,14 +8,6 @@
 #include "connection.h"
 #include "exit_status.h"
 
-/*
- * Startup options for a session that streams a backup: no timeout may end it, and it stays on the node that it has reached.  On a
- * secondary that makes it read-only by default, but the archiver must write its reports.
- */
-#define STREAMING_OPTIONS                                                                                    \
-	"-c statement_timeout=0 -c idle_in_transaction_session_timeout=0 -c paxoskv.relay=off "                  \
-	"-c idle_session_timeout=0 -c default_transaction_read_only=off"
-
 /* In the select list, the function's rows are streamed.  In FROM, they would be spooled to disk first. */
 #define BACKUP_QUERY "SELECT @paxos_backup($1, $2::boolean) WHERE " NO_TRANSACTION_TIMEOUT
 

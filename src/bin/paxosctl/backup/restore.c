@@ -435,7 +435,7 @@ enum exit_status run_restore(struct session *session, const struct arguments *ar
 	struct restore restore = {.arguments = arguments,
 							  .plan = &plan,
 							  .shard = option[OPTION_SHARD],
-							  .connection = connection_duplicate(&session->connection, STREAMING_OPTIONS)};
+							  .connection = connection_duplicate(&session->connection, DIRECT_OPTIONS)};
 	bool done = false;
 
 	if (cancels &&

@@ -245,7 +245,7 @@ static enum exit_status restore_and_reattach(struct store_restore *store)
 
 enum exit_status restore_shards(struct session *session, const struct arguments *arguments)
 {
-	struct connection model = connection_duplicate(&session->connection, STREAMING_OPTIONS);
+	struct connection model = connection_duplicate(&session->connection, DIRECT_OPTIONS);
 	struct store_restore store = {.arguments = arguments, .timeout_ms = timeout_of(arguments)};
 	enum exit_status status = EXIT_NOT_DONE;
 

@@ -184,7 +184,7 @@ bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan)
 
 		arguments.option[OPTION_DBNAME] = scratch->conninfo =
 			format_text("host='%s' port=5432 dbname=postgres user=postgres client_encoding=UTF8 options='%s'",
-						host, STREAMING_OPTIONS);
+						host, DIRECT_OPTIONS);
 		free(host);
 	}
 	scratch->is_set_up = restored && start_server(scratch) && connection_prepare(&connection, &arguments) &&

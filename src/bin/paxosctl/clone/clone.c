@@ -26,9 +26,7 @@
 #define MAX_COPIES 3
 #define STALE_SECONDS 3600
 /* A session must stay on the node that it has reached, and be able to write the hold there.  A busy disk can stall the WAL stream. */
-#define SESSION_OPTIONS                                                                                      \
-	"-c paxoskv.relay=off -c default_transaction_read_only=off -c statement_timeout=0 -c "                   \
-	"wal_sender_timeout=10min"
+#define DONOR_OPTIONS DIRECT_OPTIONS " -c wal_sender_timeout=10min"
 
 /* ---------------------------------------------------------------- copying */
 
@@ -298,7 +296,7 @@ static enum exit_status run_locked(struct clone *clone)
 enum exit_status run_clone(struct session *session, const struct arguments *arguments)
 {
 	struct clone clone = {.arguments = arguments,
-						  .donor = connection_duplicate(&session->connection, SESSION_OPTIONS)};
+						  .donor = connection_duplicate(&session->connection, DONOR_OPTIONS)};
 	enum exit_status status = EXIT_NOT_DONE;
 
 	interrupt_on_termination(true);

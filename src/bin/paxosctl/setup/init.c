@@ -245,6 +245,20 @@ static enum exit_status init_member(struct setup *setup, const char *database, c
 	return verdict_await(&setup->local, VERDICT_AT_ONCE);
 }
 
+static const char *describe_steps(struct setup *setup, const struct node_spec *node, bool has_extension)
+{
+	const char *names = settings_find_automatic(setup, node->is_physical);
+	bool shares = names[0] != '\0' &&
+				  !(has_extension &&
+					PQntuples(sql_try(&setup->local,
+									  "SELECT FROM paxoskv.shared_configuration WHERE version > 0")) > 0);
+
+	return keep_format(
+		"%s%swrite the join file", setup->local.version[0] == '\0' ? "create the extension\n" : "",
+		shares ? keep_format("move these values from ALTER SYSTEM to the shared configuration: %s\n", names)
+			   : "");
+}
+
 static enum exit_status init(struct setup *setup)
 {
 	const char *database;
@@ -283,14 +297,12 @@ static enum exit_status init(struct setup *setup)
 	if (setup->arguments->option[OPTION_FORCE] != NULL)
 		settings_plan_no_archiving(setup);
 	configuration_plan(setup, &node);
-	if (!plan_confirm(setup,
-					  setup->local.version[0] != '\0' ? "write the join file"
-													  : "create the extension\nwrite the join file",
-					  !has_extension))
+	if (!plan_confirm(setup, describe_steps(setup, &node, has_extension), !has_extension))
 		return EXIT_DONE;
 	plan_apply(setup);
 	configuration_finish(setup, &node, "public");
 	form_cluster(setup);
+	settings_share_automatic(setup, node.is_physical);
 	network_check_sql_port(setup, node.address.host);
 	write_join_file(setup, node.address.host, database, node.password);
 	return verdict_await(&setup->local, VERDICT_SETTLED);

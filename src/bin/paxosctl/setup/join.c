@@ -334,6 +334,7 @@ static enum exit_status admit(struct setup *setup, const struct node_spec *node,
 	release_id(setup, node->id);
 	addresses = list_sql_addresses(&setup->member);
 	update_join_file(setup, node, addresses);
+	rules_drop_own_login(setup);
 	setup_print("This server is node %s, %sat \"%s\".", node->id, node->is_witness ? "a witness, " : "",
 				address);
 	if (!node->is_physical)

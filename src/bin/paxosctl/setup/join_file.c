@@ -31,14 +31,13 @@ static void prepare_login(struct connection *connection, const char *addresses, 
 	connection_set(&model, "dbname", database);
 	connection_set(&model, "password", password);
 	connection_set(&model, "user", DBA_ROLE);
-	connection_set(&model, "options", SESSION_OPTIONS);
+	connection_set(&model, "options", SETUP_OPTIONS NO_SESSION_LIBRARIES);
 	connection_set(&model, "client_encoding", "UTF8");
 	/* We have no CA yet.  Channel binding proves that the other end of the TLS connection knows the password. */
 	connection_set(&model, "sslmode", "require");
 	connection_set(&model, "channel_binding", "require");
 	connection_set(&model, "gssencmode", "disable");
 	(void) connection_to_addresses(connection, &model, addresses);
-	connection->lifts_transaction_timeout = true;
 }
 
 void prepare_admin_login(struct connection *connection, struct address address, const char *database,

@@ -62,14 +62,18 @@ static void check_isolated(struct setup *setup, const struct departure *departur
 /* Returns the steps that concern the cluster. */
 static const char *check_node(struct setup *setup, struct departure *departure)
 {
-	const PGresult *row = sql_rows(&setup->local, "SELECT cluster_id IS NULL, role = 'removed', quorum AND "
-												  "role IN ('leader', 'follower', 'candidate', 'leaving'),"
-												  " (SELECT string_agg(node_id::text, ', ' ORDER BY node_id) "
-												  "FROM paxoskv.nodes WHERE NOT self AND state <> 'leaving')"
-												  " FROM @paxos_status()");
-	bool is_removed = PQgetvalue(row, 0, 1)[0] == 't';
-	const char *others = PQgetvalue(row, 0, 3);
+	static const char text[] = "SELECT cluster_id IS NULL, role = 'removed', quorum AND role IN ('leader', "
+							   "'follower', 'candidate', 'leaving'),"
+							   " (SELECT string_agg(node_id::text, ', ' ORDER BY node_id) FROM paxoskv.nodes "
+							   "WHERE NOT self AND state <> 'leaving') FROM @paxos_status()";
+	const PGresult *row = sql_run(&setup->local, setup->must_close, (const char *const[]){text, NULL});
+	const char *others;
+	bool is_removed;
 
+	if (row == NULL)
+		return "";
+	is_removed = PQgetvalue(row, 0, 1)[0] == 't';
+	others = PQgetvalue(row, 0, 3);
 	if (first_value(row)[0] == 't' && !is_removed && !departure->is_physical)
 		return "";
 	if (!(departure->tells_cluster = PQgetvalue(row, 0, 2)[0] == 't'))
@@ -77,8 +81,14 @@ static const char *check_node(struct setup *setup, struct departure *departure)
 		check_isolated(setup, departure, is_removed);
 		return "";
 	}
+	if (!departure->keeps && others[0] == '\0' && !departure->is_forced)
+		setup_fail("this is the cluster's only node\nHINT:  To keep it open to applications, add --keep. To "
+				   "close it, add --force.");
 	if (!departure->keeps && others[0] == '\0')
-		setup_fail("this is the cluster's only node\nHINT:  To keep it open to applications, add --keep.");
+	{
+		departure->tells_cluster = false;
+		return "";
+	}
 	if (!departure->keeps)
 		return keep_format("before all that, remove node %s from the cluster\n", departure->id);
 	check_keeping(setup, departure);
@@ -132,8 +142,9 @@ static void take_over(struct setup *setup, const struct departure *departure)
 }
 
 /* In physical mode only the primary can record the removal.  If that is this node, it then hands over and restarts, which ends the call. */
-static void remove_self(struct setup *setup, const struct departure *departure)
+static void remove_self(struct setup *setup, const void *argument)
 {
+	const struct departure *departure = argument;
 	static const char call[] = "SELECT @paxos_remove_node($1::int, NULL::text, NULL::text)";
 	const char *file = local_read_credential(setup, "password");
 	struct connection *node = &setup->local;
@@ -148,15 +159,26 @@ static void remove_self(struct setup *setup, const struct departure *departure)
 		(void) standby_connect_to_primary(setup, &setup->local, next_item(&file, '\n'), false);
 		node = setup->member.n_nodes > 0 ? &setup->member : node;
 	}
+	if (departure->is_forced)
+		sql_execute(node, keep_format("SET statement_timeout = %d", NOTICE_MS));
 	if (sql_try(node, call, departure->id) == NULL && node->server != NULL &&
 		strcmp(node->sqlstate, "55000") == 0)
 		(void) sql_rows(node, call, departure->id);
-	until = now_ms() + REMOVAL_MS;
+	until = now_ms() + (departure->is_forced ? NOTICE_MS : REMOVAL_MS);
 	for (; first_value(sql_try(&setup->local, "SELECT role = 'removed' FROM @paxos_status()"))[0] != 't';
 		 setup_pause())
 		if (now_ms() >= until)
 			setup_fail("this node has not been removed yet\nHINT:  \"paxosctl members\" shows what the "
 					   "change is waiting for.");
+}
+
+/* The last voter cannot be removed, and a removal can wait forever.  Neither may keep the server open. */
+static void try_to_remove_self(struct setup *setup, const struct departure *departure)
+{
+	if (!setup_attempt(setup, remove_self, departure))
+		complain("WARNING:  closing the server, although node %s may still be a member\n"
+				 "HINT:  If its cluster goes on, run \"paxosctl members remove %s\" on another node.",
+				 departure->id, departure->id);
 }
 
 /* ---------------------------------------------------------------- the server */
@@ -180,11 +202,13 @@ static void plan_lifting_guard(struct setup *setup, const struct departure *depa
 		plan_removal(setup, local_path(setup, "standby.signal"));
 }
 
-static void plan_server(struct setup *setup, const struct departure *departure)
+static void plan_server(struct setup *setup, const void *argument)
 {
+	const struct departure *departure = argument;
 	const char *host = PQhost(setup->local.server);
 
-	if (departure->is_physical && !departure->keeps && host[0] != '/' && host[0] != '@')
+	if (departure->is_physical && !departure->keeps && !departure->is_forced && host[0] != '/' &&
+		host[0] != '@')
 		setup_fail(
 			"the server would no longer accept this connection\nHINT:  Connect through its Unix socket.");
 	rules_plan_leaving(setup);
@@ -195,11 +219,10 @@ static void plan_server(struct setup *setup, const struct departure *departure)
 		settings_plan_closed(setup, !departure->keeps);
 	if (strstr(sql_setting(&setup->local, "shared_preload_libraries"), "paxoskv") != NULL)
 		plan_restart(setup);
-	if (setup->plan.restart_command != NULL)
-	{
+	if (setup->plan.restart_command != NULL && !departure->is_forced)
 		local_check_pending_settings(setup);
+	if (setup->plan.restart_command != NULL && !setup->must_close)
 		local_check_ssl_files(setup);
-	}
 }
 
 /* The server does this, because it has the privileges of its user and no others. */
@@ -242,6 +265,20 @@ static void finish(struct setup *setup, const struct departure *departure)
 
 /* ---------------------------------------------------------------- the command */
 
+/* This needs only the file of ALTER SYSTEM, which the server's user can always write. */
+static enum exit_status only_close(struct setup *setup)
+{
+	setup->plan = (struct plan){0};
+	settings_plan_closed(setup, true);
+	if (!plan_confirm(setup, "", true))
+		return EXIT_DONE;
+	plan_apply(setup);
+	setup_fail(sql_setting(&setup->local, "listen_addresses")[0] == '\0'
+				   ? "the server no longer listens on the network, but it is still a node\nHINT:  Remove the "
+					 "cause of the first error."
+				   : "could not close the server\nHINT:  Stop it yourself.");
+}
+
 static enum exit_status leave(struct setup *setup)
 {
 	struct departure departure = {.keeps = setup->arguments->option[OPTION_KEEP] != NULL,
@@ -249,6 +286,7 @@ static enum exit_status leave(struct setup *setup)
 	const char *steps = "";
 
 	setup->is_leaving = true;
+	setup->must_close = departure.is_forced && !departure.keeps;
 	local_open(setup);
 	if (departure.keeps && local_is_witness(setup))
 		setup_fail("this server is a witness, which has no data to keep\nHINT:  Use --keep on a data node.");
@@ -259,15 +297,22 @@ static enum exit_status leave(struct setup *setup)
 		steps = check_node(setup, &departure);
 	else
 		check_plain_server(setup, &departure);
-	plan_server(setup, &departure);
+	if (!setup->must_close)
+		plan_server(setup, &departure);
+	else if (!setup_attempt(setup, plan_server, &departure))
+		return only_close(setup);
 	if (!plan_confirm(
 			setup,
 			keep_format("delete the node's log and secret, and disable the login of " DBA_ROLE "\n%s", steps),
 			true))
 		return EXIT_DONE;
 	setup_note_change();
-	if (departure.tells_cluster)
-		(departure.keeps ? take_over : remove_self)(setup, &departure);
+	if (departure.tells_cluster && departure.keeps)
+		take_over(setup, &departure);
+	else if (departure.tells_cluster && departure.is_forced)
+		try_to_remove_self(setup, &departure);
+	else if (departure.tells_cluster)
+		remove_self(setup, &departure);
 	plan_apply(setup);
 	local_use_database(setup, "template1");
 	finish(setup, &departure);

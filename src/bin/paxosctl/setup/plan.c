@@ -1,7 +1,7 @@
 /*
  * plan.c - collects the changes to the local server, shows them, and makes them.
  *
- * If the server rejects the new files or does not start, the old files are put back.
+ * If the server rejects the new files or does not start, the old files are put back, unless that would reopen a server that has to be closed.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -246,7 +246,7 @@ static void check_written_files(struct setup *setup)
 {
 	const char *error = local_find_broken_line(setup);
 
-	if (error[0] == '\0')
+	if (error[0] == '\0' || setup->must_close)
 		return;
 	write_files(&setup->plan, true);
 	setup_fail("the new configuration would have an error in %s\n"
@@ -261,6 +261,9 @@ static void restart(struct setup *setup)
 	remark("restarting PostgreSQL");
 	if (local_restart(setup))
 		return;
+	if (setup->must_close)
+		setup_fail("the server is closed, but it does not start, or accepts no connections\nHINT:  Its log "
+				   "has the reason. Correct that, and start it.");
 	complain("the server did not start; restoring its previous configuration");
 	write_files(&setup->plan, true);
 	setup_fail("%s\nHINT:  Its log has the reason.",

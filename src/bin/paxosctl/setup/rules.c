@@ -138,10 +138,9 @@ static const char *shared_rule(const char *line)
 	return line != NULL && strstr(line, SHARED_RULE_MARK) != NULL ? line : NULL;
 }
 
-/* Returns those rules as they are written, one per line. */
-static const char *read_rules(struct connection *server)
+/* Returns the lines that begin at those places as they are written, one per line. */
+static const char *read_lines(struct connection *server, const PGresult *rows)
 {
-	const PGresult *rows = find_rules(server);
 	const char *rules = "";
 	const char *text = NULL;
 
@@ -158,6 +157,31 @@ static const char *read_rules(struct connection *server)
 	return rules;
 }
 
+static const char *read_rules(struct connection *server)
+{
+	return read_lines(server, find_rules(server));
+}
+
+static const char *read_maps(struct connection *server)
+{
+	return read_lines(
+		server,
+		sql_rows(server,
+				 "SELECT coalesce(to_jsonb(m) ->> 'file_name', current_setting('ident_file')), line_number"
+				 " FROM pg_ident_file_mappings AS m WHERE error IS NULL"));
+}
+
+const char *rules_read_own_maps(struct connection *server)
+{
+	const char *maps = read_maps(server);
+	const char *own = "";
+
+	for (const char *map; (map = next_item(&maps, '\n')) != NULL;)
+		if (shared_rule(map) == NULL)
+			own = keep_format("%s%s\n", own, map);
+	return own;
+}
+
 /* A comment takes the continuation lines with it.  This goes by line numbers, so it must be the first change to these files. */
 static void disable_rules(struct setup *setup, const PGresult *rows)
 {
@@ -172,17 +196,15 @@ static void disable_rules(struct setup *setup, const PGresult *rows)
 	}
 }
 
+/* A shared line keeps its comment, or it would outlast its removal from the shared rules. */
 static void copy_user_maps(struct setup *setup)
 {
-	static const char text[] = "SELECT ARRAY(SELECT format('\"%s\" \"%s\" %s', map_name, sys_name, "
-							   "regexp_replace(pg_username, '.*[\\s#,].*', '\"\\&\"'))"
-							   " FROM pg_ident_file_mappings WHERE error IS NULL)";
-	const PGresult *rows =
-		sql_rows(&setup->local, "SELECT map FROM unnest($1::text[]) AS map WHERE map <> ALL ($2::text[])",
-				 sql_value(&setup->member, text), sql_value(&setup->local, text));
+	const char *maps = read_maps(&setup->member);
+	const char *present = keep_format("\n%s", read_maps(&setup->local));
 
-	for (int i = 0; i < PQntuples(rows); i++)
-		plan_line(setup, sql_setting(&setup->local, "ident_file"), PQgetvalue(rows, i, 0), strlen);
+	for (const char *map; (map = next_item(&maps, '\n')) != NULL;)
+		if (strstr(present, keep_format("\n%s\n", map)) == NULL)
+			plan_line(setup, sql_setting(&setup->local, "ident_file"), map, strlen);
 }
 
 /*
@@ -209,6 +231,42 @@ static const char *keep_own_login(struct setup *setup)
 		 (strcmp(first_value(theirs), method) == 0 || strcmp(first_value(theirs), "trust") == 0)))
 		return "";
 	return keep_format("local all %s %s\n", quote_name(role), method);
+}
+
+/*
+ * That rule would hide the member's own rule for the role, such as one with a user map.  So it stays only if no login could work without it.
+ * Outside physical mode, the role may lack the password that it has on the member.
+ */
+void rules_drop_own_login(struct setup *setup)
+{
+	const char *path = first_value(sql_try(&setup->local, "SHOW hba_file"));
+	/* In physical mode, the copy may not have the role at all. */
+	const char *rule = path[0] != '\0' ? keep_own_login(setup) : "";
+	const char *line = keep_format("%.*s" ADDED_MARK "\n", (int) strcspn(rule, "\n"), rule);
+	const char *text;
+	const char *start;
+	bool works;
+
+	setup->plan = (struct plan){0};
+	if (rule[0] == '\0' || (start = strstr(text = plan_text(setup, path), line)) == NULL)
+		return;
+	plan_splice(setup, path, start, start + strlen(line), "");
+	plan_apply(setup);
+	setup_pause();
+	PQfinish(setup->watcher.server);
+	setup->watcher = connection_duplicate(&setup->local, "");
+	setup->watcher.ask_password = false;
+	works = sql_try(&setup->watcher, "SELECT") != NULL ||
+			(setup->watcher.nodes[0].has_refused_login &&
+			 sql_is_true(&setup->local,
+						 "SELECT rolpassword IS NOT NULL FROM pg_authid WHERE rolname = session_user"));
+	if (works)
+		return;
+	write_file(setup->plan.files[0].path, text, setup->plan.files[0].mode);
+	sql_execute(&setup->local, "SELECT pg_reload_conf()");
+	complain(
+		"WARNING:  this server keeps the rule \"%s\" before the cluster's, which would not admit you here",
+		next_item(&rule, '\n'));
 }
 
 /* Outside physical mode, the server keeps its other databases, whose clients must be neither locked out nor added to.  Returns one, or "". */

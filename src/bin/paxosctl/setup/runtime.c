@@ -23,6 +23,7 @@ static struct
 {
 	struct setup setup;
 	jmp_buf on_error;
+	jmp_buf *on_failed_attempt; /* NULL outside setup_attempt() */
 	enum exit_status status;
 	bool has_changes;
 	struct texts strings;
@@ -53,8 +54,26 @@ enum exit_status setup_run(struct session *session, const struct arguments *argu
 	return run.status;
 }
 
+bool setup_attempt(struct setup *setup, void (*step)(struct setup *setup, const void *argument),
+				   const void *argument)
+{
+	jmp_buf on_failure;
+
+	run.on_failed_attempt = &on_failure;
+	if (setjmp(on_failure) != 0)
+		return false;
+	step(setup, argument);
+	run.on_failed_attempt = NULL;
+	return true;
+}
+
 static void __attribute__((noreturn)) give_up(void)
 {
+	jmp_buf *attempt = run.on_failed_attempt;
+
+	run.on_failed_attempt = NULL;
+	if (attempt != NULL && !interrupt_came())
+		longjmp(*attempt, 1);
 	complain(run.has_changes ? "the command has not finished; run it again to resume it"
 							 : "nothing was changed");
 	run.status = run.has_changes ? EXIT_UNKNOWN : EXIT_NOT_DONE;
@@ -219,6 +238,19 @@ const PGresult *sql_run(struct connection *connection, bool may_fail, const char
 	while (*++words != NULL)
 		statement.query.values[statement.query.count++] = *words;
 	return run_statement(connection, statement, may_fail);
+}
+
+bool sql_try_connect(struct connection *connection)
+{
+	const char *options = connection_setting(connection, "options");
+
+	if (sql_try(connection, "SELECT") != NULL)
+		return true;
+	connection_set(connection, "options", keep_format("%s" NO_SESSION_LIBRARIES, options));
+	if (sql_try(connection, "SELECT") != NULL)
+		return true;
+	connection_set(connection, "options", options);
+	return false;
 }
 
 const char *first_value(const PGresult *rows)

@@ -114,14 +114,14 @@ static void connect_locally(struct setup *setup)
 	struct connection *local = &setup->local;
 	const char *host;
 
-	*local = connection_duplicate(&setup->session->connection, SESSION_OPTIONS);
-	local->accepts_plain_server = local->lifts_transaction_timeout = true;
+	*local = connection_duplicate(&setup->session->connection, SETUP_OPTIONS);
+	local->accepts_plain_server = true;
 	host = local->nodes[0].host != NULL ? local->nodes[0].host : local->nodes[0].hostaddr;
 	if (local->n_nodes > 1 || (host != NULL && host[0] != '/' && !host_is_loopback(host)))
 		setup_fail("this command sets up the local server, but the connection options name another "
 				   "host\nHINT:  Omit --host, and unset PGHOST and PGSERVICE.");
 	local_use_database(setup, "postgres");
-	if (sql_try(local, "SELECT") == NULL &&
+	if (!sql_try_connect(local) &&
 		(!await_server(setup, now_ms() + SELF_RESTART_MS) || sql_try(local, "SELECT") == NULL))
 		setup_fail("could not connect to the local server: %s\nHINT:  Start PostgreSQL, and run this command "
 				   "with sudo or as the server's user. Use --port if it is not the default one.",
@@ -181,7 +181,8 @@ void local_open(struct setup *setup)
 	setup->lock = open(setup->data_directory, O_RDONLY | O_CLOEXEC);
 	if (flock(setup->lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
 		setup_fail("another paxosctl is setting up the server in \"%s\"", setup->data_directory);
-	check_server(setup);
+	if (!setup->must_close)
+		check_server(setup);
 }
 
 /* ---------------------------------------------------------------- its state */
@@ -412,13 +413,14 @@ static const char *pg_ctl_command(struct setup *setup, int pid)
 					   quote_word(directory_of(setup->config_file)), quote_word(log));
 }
 
-/* Only a restart shows whether such a value is valid, and restoring our own changes would not bring the server back. */
+/* Restoring our own changes would not bring the server back if such a value is invalid.  A shared one has passed a trial start. */
 void local_check_pending_settings(struct setup *setup)
 {
 	static const char text[] =
 		"SELECT string_agg(s.name, ', ') FROM pg_file_settings AS f JOIN pg_settings AS s"
 		" ON lower(s.name) = lower(f.name) WHERE error IS NOT NULL"
-		" AND source NOT IN ('command line', 'override')"
+		" AND source NOT IN ('command line', 'override') AND f.sourcefile NOT LIKE '%/" SHARED_SETTINGS_FILE
+		"'"
 		" AND s.name !~ '^(paxoskv[.].*|listen_addresses|max_worker_processes|shared_preload_libraries)$'";
 	const char *names = sql_value(&setup->local, text);
 

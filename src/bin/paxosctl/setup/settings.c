@@ -23,8 +23,8 @@
 #define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|witness|secret_file)"
 /* Physical mode overrides these.  On a plain server they could stop a recovery early, or make commits wait. */
 #define REPLICATION_SETTINGS                                                                                 \
-	"primary_.*|promote_trigger_file|recovery_(target.*|min_apply_delay)|restore_command|synchronous_"       \
-	"standby_names"
+	"primary_.*|promote_trigger_file|recovery_(target.*|min_apply_delay|end_command)|restore_command|"       \
+	"synchronous_standby_names"
 /* These describe the machine, or its place among other servers. */
 #define UNCOPIED_SETTINGS                                                                                    \
 	"^(" NODE_SETTINGS "|" REPLICATION_SETTINGS "|paxoskv[.](sql_address|tls|suspend_at)|" FILE_SETTINGS     \
@@ -427,6 +427,60 @@ void settings_plan_shared(struct setup *setup, const struct node_spec *node)
 		return;
 	plan_show_line(setup, setup->config_file, '+', SHARED_SETTINGS_INCLUDE);
 	plan_splice(setup, setup->config_file, end, end, SHARED_SETTINGS_INCLUDE "\n");
+}
+
+/* The lines of ALTER SYSTEM that paxoskv.configure() accepts.  Outside physical mode, each node needs an archive of its own. */
+#define AUTOMATIC_LINES                                                                                      \
+	"(SELECT DISTINCT ON (1) key AS name, key || '=' || f.setting AS item"                                   \
+	" FROM pg_file_settings AS f CROSS JOIN lower(f.name) AS key"                                            \
+	" LEFT JOIN pg_settings AS s ON lower(s.name) = key"                                                     \
+	" WHERE f.sourcefile LIKE '%/" AUTOMATIC_FILE "' AND key ~ '^[a-z_][a-z0-9_.]*$'"                        \
+	" AND key !~ '" UNSHARED_SETTINGS "' AND key !~ '" UNCOPIED_SETTINGS "'"                                 \
+	" AND (key !~ '^archive_' OR $1::boolean) AND f.setting !~ '[\\r\\n]'"                                   \
+	" AND category IS DISTINCT FROM 'Developer Options'"                                                     \
+	" AND (key ~ '^paxoskv[.]' AND 'NOT_IN_SAMPLE' = ANY (pg_settings_get_flags(key))) IS NOT TRUE"          \
+	" ORDER BY 1, seqno DESC) AS lines"
+
+const char *settings_find_automatic(struct setup *setup, bool is_physical)
+{
+	return sql_value(&setup->local, "SELECT string_agg(name, ', ') FROM " AUTOMATIC_LINES,
+					 is_physical ? "true" : "false");
+}
+
+/*
+ * Every node would otherwise get these values as overrides, and no shared change of them would have an effect.  A value that is set after the
+ * first version is meant as an override.  The lines go last, so that an interrupted command can be repeated.
+ */
+void settings_share_automatic(struct setup *setup, bool is_physical)
+{
+	static const char share[] =
+		"SELECT paxoskv.configure(ARRAY(SELECT item FROM unnest(settings) AS item WHERE split_part(item, "
+		"'=', 1) <> ALL (names)"
+		" UNION SELECT unnest(items) ORDER BY 1), rules, 0, true) FROM paxoskv.shared_configuration,"
+		" (SELECT array_agg(name) AS names, array_agg(item) AS items FROM " AUTOMATIC_LINES
+		") AS moved WHERE version = 0 AND items IS NOT NULL";
+	const char *mode = is_physical ? "true" : "false";
+	const PGresult *rows;
+
+	if (settings_find_automatic(setup, is_physical)[0] == '\0')
+		return;
+	if (sql_try(&setup->local, share, mode) == NULL)
+	{
+		complain("WARNING:  could not share the values of ALTER SYSTEM: %s\nHINT:  Until you use ALTER "
+				 "SYSTEM RESET, they override \"paxosctl settings\".",
+				 setup->local.nodes[0].trouble);
+		return;
+	}
+	rows = sql_rows(&setup->local,
+					"SELECT name FROM " AUTOMATIC_LINES
+					" WHERE item IN (SELECT unnest(settings) FROM paxoskv.shared_configuration"
+					" WHERE version = (SELECT max(version) FROM paxoskv.shared_configuration))",
+					mode);
+	setup->plan = (struct plan){0};
+	for (int i = 0; i < PQntuples(rows); i++)
+		while (find_line(plan_text(setup, local_path(setup, AUTOMATIC_FILE)), PQgetvalue(rows, i, 0)) != NULL)
+			replace_line(setup, local_path(setup, AUTOMATIC_FILE), PQgetvalue(rows, i, 0), NULL);
+	plan_apply(setup);
 }
 
 /* ---------------------------------------------------------------- a node's own settings */

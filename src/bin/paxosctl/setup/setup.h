@@ -36,9 +36,6 @@
 
 /* Its members are admitted by pg_hba.conf and relayed, so a new application needs no change of any node's files. */
 #define APPLICATION_ROLE "paxoskv_app"
-#define CREDENTIALS_DIRECTORY "paxoskv_credentials"
-/* Inside a data directory, the secrets are in this subdirectory of that, because pg_basebackup and pgBackRest skip such names. */
-#define PRIVATE_DIRECTORY "pgsql_tmp_private"
 /* The partition in which joining servers reserve their node IDs. */
 #define RESERVATIONS "'paxosctl_joins'::text"
 /* A regular expression for the settings that name a file or directory. */
@@ -61,12 +58,11 @@
 /* An expression on row "p" of paxoskv.stat_physical, which lacks that column in 0.7.0. */
 #define IS_WITNESS "to_jsonb(p) ->> 'is_witness' = 'true'"
 #define PROMOTE "SELECT pg_promote(true, 86400)"
-/* These override what a database's owner may have set with ALTER DATABASE. */
-#define SESSION_OPTIONS                                                                                      \
-	"-c search_path=pg_catalog,pg_temp -c paxoskv.relay=off -c default_transaction_read_only=off -c "        \
-	"statement_timeout=0 -c client_min_messages=warning -c idle_session_timeout=0 -c role=none "             \
-	"-c lock_timeout=0 -c idle_in_transaction_session_timeout=0 -c standard_conforming_strings=on "          \
-	"-c exit_on_error=off -c local_preload_libraries= -c default_transaction_isolation=read\\ committed"
+/* Unlike the other commands, these do not qualify the names in their SQL. */
+#define SETUP_OPTIONS                                                                                        \
+	DIRECT_OPTIONS " -c search_path=pg_catalog,pg_temp -c client_min_messages=warning -c role=none"
+/* Only a superuser can give this option.  No session could begin if one of those libraries were missing. */
+#define NO_SESSION_LIBRARIES " -c session_preload_libraries="
 /* A user's event trigger may depend on another search path, or change the owner or privileges of each new table, including ours. */
 #define WITHOUT_EVENT_TRIGGERS "session_replication_role = replica"
 
@@ -137,6 +133,7 @@ struct setup
 	bool restarts_as_root;
 	bool is_renewing;
 	bool is_leaving;
+	bool must_close; /* "leave --force": a server that cannot be restarted stays down */
 	struct plan plan;
 };
 
@@ -144,6 +141,9 @@ struct setup
 enum exit_status setup_run(struct session *session, const struct arguments *arguments,
 						   enum exit_status (*command)(struct setup *setup));
 void setup_fail(const char *format, ...) __attribute__((noreturn, format(printf, 1, 2)));
+/* Runs a step whose failure is reported, but does not end the command.  Returns whether it has succeeded. */
+bool setup_attempt(struct setup *setup, void (*step)(struct setup *setup, const void *argument),
+				   const void *argument);
 /* Fails with errno unless "succeeded" is true. */
 void setup_check(bool succeeded, const char *action, const char *path);
 /* From now on, an error leaves work that the next run has to finish. */
@@ -167,6 +167,8 @@ const char *directory_of(const char *path);
 const char *read_optional_file(const char *path);
 const char *read_required_file(const char *path);
 
+/* Returns whether a connection with SETUP_OPTIONS can be opened, if necessary without the libraries for sessions. */
+bool sql_try_connect(struct connection *connection);
 /* The words are the statement's text and its parameters.  If "may_fail" is set, an error returns NULL and is not reported. */
 const PGresult *sql_run(struct connection *connection, bool may_fail, const char *const *words);
 #define sql_rows(connection, ...) sql_run(connection, false, (const char *const[]){__VA_ARGS__, NULL})
@@ -312,6 +314,10 @@ const PGresult *settings_read_members(struct setup *setup, const struct node_spe
 /* Returns the value that a joining server will have. */
 const char *settings_choose_value(struct setup *setup, const struct node_spec *node, const char *name);
 void settings_plan_copies(struct setup *setup, const struct node_spec *node);
+/* Returns the names of the ALTER SYSTEM values that settings_share_automatic() would move, or "". */
+const char *settings_find_automatic(struct setup *setup, bool is_physical);
+/* Moves those into the first version of a new cluster's shared configuration. */
+void settings_share_automatic(struct setup *setup, bool is_physical);
 /* Plans the file of shared settings, after all other settings. */
 void settings_plan_shared(struct setup *setup, const struct node_spec *node);
 void settings_plan_node(struct setup *setup, const struct node_spec *node);
@@ -331,6 +337,10 @@ void settings_plan_closed(struct setup *setup, bool is_closed);
 const char *rules_next(const char **text);
 /* Returns the rules that a joining server copies from the member, one per line. */
 const char *rules_read_copies(struct setup *setup, const struct node_spec *node);
+/* Returns the lines of the server's pg_ident.conf that are not shared. */
+const char *rules_read_own_maps(struct connection *server);
+/* Once a server has joined, removes the rule that has kept the command's own login working.  Uses setup->watcher. */
+void rules_drop_own_login(struct setup *setup);
 void rules_plan(struct setup *setup, const struct node_spec *node);
 /* Plans only the lines for --clients. */
 void rules_plan_clients(struct setup *setup, const struct node_spec *node);

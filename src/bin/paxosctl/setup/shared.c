@@ -14,6 +14,7 @@
 /* Longer than an order to restart lasts, or a switchover takes to show. */
 #define LOCK_MS "15000"
 #define LOCK_WAIT_MS 30000
+#define PATIENCE " -c paxoskv.commit_timeout=10s"
 
 #define LATEST "(SELECT * FROM paxoskv.shared_configuration ORDER BY version DESC LIMIT 1) AS latest"
 /* Expressions on an element of column "settings". */
@@ -27,6 +28,7 @@
 #define NODES_WITH(column)                                                                                   \
 	"(SELECT string_agg(node_id::text, ', ' ORDER BY node_id) FROM nodes"                                    \
 	" WHERE name = ANY (string_to_array(lower(" column "), ', ')))"
+#define VALUES(...) ((const char *const[3]){__VA_ARGS__})
 #define SQUEEZED(rule) "regexp_replace(btrim(" rule "), '\\s+', ' ', 'g')"
 
 /* ---------------------------------------------------------------- connecting */
@@ -49,16 +51,20 @@ static struct connection *find_writable(struct setup *setup, bool may_fail)
 	password = next_item(&(const char *){password}, '\n');
 	if (password == NULL || !standby_connect_to_primary(setup, any, password, may_fail))
 		return NULL;
-	return setup->member.n_nodes > 0 ? &setup->member : any;
+	if (setup->member.n_nodes == 0)
+		return any;
+	connection_leave(&setup->member, NULL);
+	connection_set(&setup->member, "options", SETUP_OPTIONS NO_SESSION_LIBRARIES PATIENCE);
+	return &setup->member;
 }
 
 struct connection *shared_connect(struct setup *setup)
 {
-	static const char options[] = SESSION_OPTIONS " -c paxoskv.commit_timeout=10s -c datestyle=ISO";
+	static const char options[] = SETUP_OPTIONS PATIENCE;
 	struct connection *any = &setup->local;
 
 	*any = connection_duplicate(&setup->session->connection, options);
-	any->lifts_transaction_timeout = true;
+	(void) sql_try_connect(any);
 	if (!sql_is_true(any, "SELECT current_setting('is_superuser')::boolean"))
 		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use the join file.",
 				   PQuser(any->server));
@@ -66,10 +72,8 @@ struct connection *shared_connect(struct setup *setup)
 	if (local_is_witness(setup) && find_writable(setup, false) == &setup->member)
 	{
 		connection_leave(any, NULL);
-		connection_leave(&setup->member, NULL);
 		*any = setup->member;
 		setup->member = (struct connection){0};
-		connection_set(any, "options", options);
 	}
 	return any;
 }
@@ -147,15 +151,16 @@ static bool report_nodes(struct connection *connection, const char *version)
 			   sql_try(connection, DATA_NODES "SELECT FROM nodes WHERE version < $1::bigint", version)) == 0;
 }
 
-/* The expressions can use the columns of the latest version, and the two values as $1 and $2. */
+/* The expressions can use the columns of the latest version, and the three values as $1 to $3. */
 static enum exit_status change(struct setup *setup, struct connection *connection, const char *settings,
-							   const char *rules, const char *first, const char *second)
+							   const char *rules, const char *const values[3])
 {
 	const struct statement statement = {
-		.query = {keep_format("SELECT paxoskv.configure(%s, %s, version), $1::text, $2::text FROM " LATEST,
-							  settings, rules),
-				  {first, second},
-				  2},
+		.query = {keep_format("SELECT paxoskv.configure(%s, %s, version%s), $1::text, $2::text FROM " LATEST,
+							  settings, rules,
+							  setup->arguments->option[OPTION_FORCE] != NULL ? ", true" : ""),
+				  {values[0], values[1], values[2]},
+				  3},
 		.effect = EFFECT_ONCE,
 		.no_limit = true};
 	int64_t until = now_ms() + LOCK_WAIT_MS;
@@ -240,7 +245,7 @@ static enum exit_status set_settings(struct setup *setup)
 				  "ARRAY(" WITHOUT_NAMES " UNION ALL (SELECT DISTINCT ON (" NAME
 				  ") setting FROM unnest($1::text::text[])"
 				  " WITH ORDINALITY AS given (setting, n) ORDER BY " NAME ", n DESC) ORDER BY 1)",
-				  "rules", keep_format("{%s}", settings), keep_format("{%s}", names));
+				  "rules", VALUES(keep_format("{%s}", settings), keep_format("{%s}", names)));
 }
 
 static enum exit_status reset_settings(struct setup *setup)
@@ -258,7 +263,8 @@ static enum exit_status reset_settings(struct setup *setup)
 			setup_fail("\"%s\" is not a shared setting\nHINT:  \"paxosctl settings\" lists those.", name);
 		names = append_element(names, name);
 	}
-	return change(setup, connection, "ARRAY(" WITHOUT_NAMES ")", "rules", "", keep_format("{%s}", names));
+	return change(setup, connection, "ARRAY(" WITHOUT_NAMES ")", "rules",
+				  VALUES("", keep_format("{%s}", names)));
 }
 
 /* ---------------------------------------------------------------- rules */
@@ -286,6 +292,24 @@ static const char *find_rule(struct connection *connection, const char *rule)
 					 rule);
 }
 
+/* A rule is of no use on a node that lacks its user map.  So the rules get this node's lines of each map that they name, but do not have. */
+static enum exit_status change_rules(struct setup *setup, struct connection *connection, const char *rules,
+									 const char *first, const char *second)
+{
+	static const char missing[] =
+		"SELECT '" SHARED_MAP_PREFIX
+		"' || line FROM string_to_table($3, E'\\n') AS line, btrim(substring(line FROM '\\S+'), '\"') AS map"
+		" WHERE map IN (SELECT substring(rule FROM '\\s\"?map=\"?([^\\s\",]+)') FROM unnest(wanted) AS rule "
+		"WHERE rule <> ALL (rules))"
+		" AND NOT EXISTS (SELECT FROM unnest(wanted) AS rule WHERE substring(rule FROM '^" SHARED_MAP_PREFIX
+		"\\s*\"?([^\\s\"]+)') = map)";
+
+	return change(
+		setup, connection, "settings",
+		keep_format("(SELECT wanted || ARRAY(%s) FROM (SELECT %s AS wanted) AS given)", missing, rules),
+		VALUES(first, second, strstr(first, "map=") != NULL ? rules_read_own_maps(&setup->local) : ""));
+}
+
 /* Adding a rule again only moves it, so a script can be repeated. */
 static enum exit_status add_rule(struct setup *setup)
 {
@@ -298,8 +322,8 @@ static enum exit_status add_rule(struct setup *setup)
 	connection = shared_connect_for_change(setup);
 	if (position == NULL)
 		position = find_rule(connection, arguments->words[0]);
-	return change(
-		setup, connection, "settings",
+	return change_rules(
+		setup, connection,
 		"ARRAY(SELECT rule FROM (SELECT rule, row_number() OVER (ORDER BY n) FROM unnest(rules) WITH "
 		"ORDINALITY AS r (rule, n) WHERE " SQUEEZED("rule") " <> " SQUEEZED(
 			"$1") " UNION ALL SELECT btrim($1), nullif($2::text, '')::numeric - 0.5) AS r (rule, n) ORDER BY "
@@ -318,21 +342,25 @@ static enum exit_status remove_rule(struct setup *setup)
 			"nodes' own files, add a rule with the method \"reject\".");
 	/* Another change may come first, and the number would then mean another rule. */
 	return change(setup, connection, "settings", "array_remove(rules, $1::text)",
-				  sql_value(connection, "SELECT rules[$1::int] FROM " LATEST, number), "");
+				  VALUES(sql_value(connection, "SELECT rules[$1::int] FROM " LATEST, number)));
 }
 
 static enum exit_status set_rules(struct setup *setup)
 {
 	const char *path = setup->arguments->words[0];
-	const char *text = read_required_file(strcmp(path, "-") == 0 ? "/dev/stdin" : path);
+	char *copy = copy_text(read_required_file(strcmp(path, "-") == 0 ? "/dev/stdin" : path));
+	const char *text = keep_text(copy);
 	const char *rules = "";
 
+	/* With CR for line ends, a comment would otherwise swallow all rules after it. */
+	for (char *at = copy; (at = strchr(at, '\r')) != NULL; at++)
+		*at = at[1] == '\n' ? ' ' : '\n';
 	text += strncmp(text, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
 	for (const char *rule; (rule = rules_next(&text)) != NULL;)
 		if (rule[0] != '\0')
 			rules = append_element(rules, rule);
-	return change(setup, shared_connect_for_change(setup), "settings", "$1::text::text[]",
-				  keep_format("{%s}", rules), "");
+	return change_rules(setup, shared_connect_for_change(setup), "$1::text::text[]",
+						keep_format("{%s}", rules), "");
 }
 
 /* ---------------------------------------------------------------- earlier versions */
@@ -352,6 +380,44 @@ static enum exit_status list_versions(struct setup *setup)
 	return show(setup, text, NULL);
 }
 
+static const PGresult *read_version(struct connection *connection, const char *version)
+{
+	const PGresult *row = sql_rows(
+		connection, "SELECT settings, rules FROM paxoskv.shared_configuration WHERE version = $1::numeric",
+		version);
+
+	if (PQntuples(row) == 0)
+		setup_fail("there is no version %s\nHINT:  \"paxosctl config-history\" lists the last 100.", version);
+	return row;
+}
+
+/* CF8: the latest version may be the reason why the cluster cannot record a change.  The nodes may be restarting meanwhile. */
+static void restore_without_primary(struct setup *setup, const char *version)
+{
+	static const char order[] = "SELECT paxoskv.restore_configuration($1::bigint)";
+	static const char can_record[] =
+		"SELECT quorum AND (NOT current_setting('paxoskv.physical')::boolean OR EXISTS (SELECT FROM "
+		"paxoskv.stat_physical WHERE state = 'primary')) FROM @paxos_status()";
+	struct connection *any = shared_connect(setup);
+	int64_t until = now_ms() + 3 * timeout_of(setup->arguments);
+
+	if (sql_is_true(any, can_record))
+		return;
+	(void) read_version(any, version);
+	(void) sql_rows(any, order, version);
+	setup_note_change();
+	remark("the cluster has no primary or no majority, so each node restores version %s by itself", version);
+	for (; first_value(sql_try(any, can_record))[0] != 't'; setup_pause())
+		if (now_ms() < until)
+			(void) sql_try(any, order, version);
+		else
+			setup_fail(
+				"the cluster cannot record the change yet\nDETAIL:  The nodes that have heard of it keep "
+				"version %s meanwhile.\n"
+				"HINT:  If a setting needs a restart, restart each node by hand. See \"paxosctl health\".",
+				version);
+}
+
 static enum exit_status restore_version(struct setup *setup)
 {
 	const char *version = setup->arguments->words[0];
@@ -360,14 +426,11 @@ static enum exit_status restore_version(struct setup *setup)
 
 	if (!check_number(version, "the version"))
 		return EXIT_NOT_DONE;
+	restore_without_primary(setup, version);
 	connection = shared_connect_for_change(setup);
-	row = sql_rows(connection,
-				   "SELECT settings, rules FROM paxoskv.shared_configuration WHERE version = $1::numeric",
-				   version);
-	if (PQntuples(row) == 0)
-		setup_fail("there is no version %s\nHINT:  \"paxosctl config-history\" lists the last 100.", version);
-	return change(setup, connection, "$1::text::text[]", "$2::text::text[]", PQgetvalue(row, 0, 0),
-				  PQgetvalue(row, 0, 1));
+	row = read_version(connection, version);
+	return change(setup, connection, "$1::text::text[]", "$2::text::text[]",
+				  VALUES(PQgetvalue(row, 0, 0), PQgetvalue(row, 0, 1)));
 }
 
 /* ---------------------------------------------------------------- the commands */

@@ -14,6 +14,15 @@
 #define SILENCE_MS 120000
 #define PROGRESS_MS 5000
 
+/* A server that has no free connection also refuses a login after the password, but does not name the role. */
+static bool has_rejected_password(const struct connection *connection)
+{
+	const struct node *node = &connection->nodes[0];
+
+	return connection->n_nodes == 1 && node->has_refused_login && node->trouble != NULL &&
+		   strstr(node->trouble, DBA_ROLE) != NULL;
+}
+
 bool standby_connect_to_primary(struct setup *setup, struct connection *node, const char *password,
 								bool may_fail)
 {
@@ -38,6 +47,12 @@ bool standby_connect_to_primary(struct setup *setup, struct connection *node, co
 			return true;
 		if (is_last && may_fail)
 			return false;
+		if (row == NULL && !may_fail && has_rejected_password(node))
+			setup_fail("could not log in at the primary: %s\nHINT:  If the password of " DBA_ROLE
+					   " has changed, write the new one into the file \"password\" "
+					   "in this node's directory " CREDENTIALS_DIRECTORY
+					   ", or in its subdirectory. Or run the command on the primary.",
+					   node->nodes[0].trouble);
 		if (is_last)
 			setup_fail("could not find the cluster's primary\nHINT:  See \"paxosctl health\".");
 		if (row == NULL || PQgetisnull(row, 0, 0))
