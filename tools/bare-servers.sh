@@ -42,7 +42,7 @@ boot()
 		touch "$root/run/host-network" && mount --bind /proc/self/fd/3 "$root/run/host-network" || exit 1
 	{
 		printf '127.0.0.1 localhost\n127.0.1.1 %s\n::1 localhost ip6-localhost ip6-loopback\n' "$1"
-		printf "$subnet.%d db%d\n" 1 1 2 2 3 3 | grep -vw "$1"
+		printf "$subnet.%d db%d\n" 1 1 2 2 3 3 4 4 | grep -vw "$1"
 	} >"$root/etc/hosts"
 	say "$1" >"$root/etc/hostname"
 	[ -z "${cgroup:-}" ] || [ "$1" = image ] || boot_systemd "$1" "$pid"

@@ -19,7 +19,7 @@ SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/s
 	$(ROOT)/src/store/shards/rules/*.c $(ROOT)/src/libs/log/format.c))
 SHARED_OBJECTS := $(SHARED:%=$(BUILD)/src/%.o)
 OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c backup/*.c clone/*.c setup/*.c ui/*.c))
-TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh page_files)
+TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh page_files setup/upgrade_steps.sh)
 PAGE := $(sort $(wildcard $(addprefix ui/page/*.,html css js svg)))
 
 all: $(BUILD)/paxosctl $(BUILD)/paxosctl.1
@@ -44,7 +44,7 @@ $(BUILD)/src/%.o: $(ROOT)/src/%.c
 
 # A text as C strings.
 texts: $(TEXTS)
-$(BUILD)/help.o $(BUILD)/ui/server.o: $(TEXTS)
+$(BUILD)/help.o $(BUILD)/ui/server.o $(BUILD)/setup/upgrade_steps.o: $(TEXTS)
 $(BUILD)/%.h: %
 	@mkdir -p $(@D)
 	sed -e 's/[\\"]/\\&/g' -e 's/@VERSION@/$(VERSION)/' -e 's/.*/"&\\n"/' $< >$@

@@ -45,6 +45,7 @@ enum exit_status run_init(struct session *session, const struct arguments *argum
 enum exit_status run_join(struct session *session, const struct arguments *arguments);
 enum exit_status run_renew(struct session *session, const struct arguments *arguments);
 enum exit_status run_leave(struct session *session, const struct arguments *arguments);
+enum exit_status run_upgrade(struct session *session, const struct arguments *arguments);
 enum exit_status run_settings(struct session *session, const struct arguments *arguments);
 enum exit_status run_settings_set(struct session *session, const struct arguments *arguments);
 enum exit_status run_settings_reset(struct session *session, const struct arguments *arguments);

@@ -70,6 +70,18 @@ const struct command commands[] = {
 	 "\n"
 	 "--force goes on without a majority. With --keep, that can lose the latest commits.",
 	 run_leave},
+	{"upgrade", "VERSION [PRIMARY]", 1, 2, PLANS | ONE(OPTION_NAME), COMPLETE_NOTHING,
+	 "upgrade a cluster in physical mode to a new major version",
+	 "Run this with sudo on the primary, which is down while pg_upgrade runs. Then run it\n"
+	 "on each other node with the primary's HOST[:PORT], to copy the upgraded data:\n"
+	 "\n"
+	 "    sudo paxosctl upgrade 17\n"
+	 "    sudo paxosctl upgrade 17 db1\n"
+	 "\n"
+	 "It needs Debian's postgresql-common; --name is the server's name there (default:\n"
+	 "main). --dry-run makes all checks. The exit status is 2 if nothing was changed, and\n"
+	 "3 if the command has to be run again.",
+	 run_upgrade},
 	{"settings", "[NAME]", 0, 1, 0, COMPLETE_NOTHING, "list the settings that all nodes share",
 	 "Shows which nodes override a setting, as with ALTER SYSTEM, and which need a restart.\n"
 	 "All commands of this group need a superuser, and work on any node.",
