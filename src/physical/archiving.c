@@ -29,6 +29,7 @@
 #include "physical/board.h"
 #include "physical/data_files.h"
 #include "physical/disk_space.h"
+#include "physical/slots.h"
 #include "physical/timelines.h"
 #include "physical/tunnel.h"
 #include "store/shared/clock.h"
@@ -92,20 +93,37 @@ static XLogSegNo segment_of(const char *name)
 void archiving_keep_segments(const struct control *control, struct wal_position end)
 {
 	uint64 end_lsn = end.timeline == control->term ? end.lsn : Min(end.lsn, control->fork.lsn);
+	uint64 first_lsn = Min(control->archived_lsn != 0 ? control->archived_lsn : end_lsn, slots_oldest_lsn());
 	ListCell *cell;
 
-	if (control->archived_lsn == 0 || !file_try_make_directory(UNARCHIVED_WAL))
+	if (first_lsn >= end_lsn || !file_try_make_directory(UNARCHIVED_WAL))
 		return;
 	foreach (cell, file_names_in(XLOGDIR))
 	{
 		const char *path = file_join(XLOGDIR, lfirst(cell));
 		XLogSegNo segment = segment_of(lfirst(cell));
 
-		if (segment >= control->archived_lsn / wal_segment_size && segment < end_lsn / wal_segment_size &&
+		if (segment >= first_lsn / wal_segment_size && segment < end_lsn / wal_segment_size &&
 			link(path, file_join(UNARCHIVED_WAL, lfirst(cell))) != 0 && errno != EEXIST)
 			ereport(LOG, (errcode_for_file_access(), errmsg("could not link file \"%s\": %m", path)));
 	}
 	fsync_fname(UNARCHIVED_WAL, true);
+}
+
+static bool may_be_unarchived(const struct control *control, const char *name)
+{
+	return control->archived_lsn != 0 && segment_of(name) >= control->archived_lsn / wal_segment_size;
+}
+
+bool archiving_take_kept_segment(const struct control *control, const char *name, const char *path)
+{
+	char *kept = file_join(UNARCHIVED_WAL, name);
+
+	if (!may_be_unarchived(control, name) || !file_exists(kept))
+		return rename(kept, path) == 0;
+	(void) unlink(path);
+	copy_file(kept, unconstify(char *, path));
+	return true;
 }
 
 /* U38: like other unarchived WAL, these are given up for lack of space. */
@@ -116,8 +134,8 @@ static void drop_kept_segments(void)
 	ListCell *cell;
 
 	foreach (cell, control != NULL && physical_is_current(control) ? names : NIL)
-		if (control->archived_lsn == 0 ||
-			segment_of(lfirst(cell)) < control->archived_lsn / wal_segment_size ||
+		if ((!may_be_unarchived(control, lfirst(cell)) &&
+			 pg_atomic_read_u32(&physical_board->has_copied_slots) != 0) ||
 			(RecoveryInProgress() && disk_lacks_wal_bytes() > 0))
 			file_remove_tree(file_join(UNARCHIVED_WAL, lfirst(cell)));
 }

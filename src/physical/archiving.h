@@ -25,7 +25,9 @@ extern bool archiving_has_earlier_wal(const struct control *control);
 /* Writes a node's copy of a segment to the file.  Returns JOB_FAILED if that node has none, and JOB_PENDING if it has not told. */
 extern enum job_state archiving_download(const struct control *control, uint32 node_id, XLogSegNo segment,
 										 const char *name, int file);
-/* Just before a clone replaces WAL that ends there: keeps the segments that the archive may lack, until it has them. */
+/* Just before a clone replaces WAL that ends there: keeps the segments that the archive or a shared slot may still need. */
 extern void archiving_keep_segments(const struct control *control, struct wal_position end);
+/* Moves or copies such a segment to the path.  Returns false if there is none. */
+extern bool archiving_take_kept_segment(const struct control *control, const char *name, const char *path);
 
 #endif /* PAXOSKV_PHYSICAL_ARCHIVING_H */

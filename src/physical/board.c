@@ -59,6 +59,7 @@ void physical_board_attach(void)
 	pg_atomic_init_u32(&board->clone_needs_room, 0);
 	pg_atomic_init_u32(&board->is_out_of_room, 0);
 	pg_atomic_init_u32(&board->replay_procno, (uint32) NO_PROC);
+	pg_atomic_init_u32(&board->has_copied_slots, 0);
 	pg_atomic_init_u32(&board->is_disk_full, 0);
 	pg_atomic_init_u32(&board->refuses_writes, 0);
 	pg_atomic_init_u32(&board->commit_delay_ms, 0);

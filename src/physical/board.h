@@ -194,6 +194,9 @@ typedef struct PhysicalBoard
 	pg_atomic_uint64 clone_lacks_bytes;
 	pg_atomic_uint32 clone_needs_room; /* see struct steward_facts */
 
+	/* Written by the copy checker: this node has had all shared slots since it started. */
+	pg_atomic_uint32 has_copied_slots;
+
 	/* Written by the WAL receiver. */
 	pg_atomic_uint32 is_out_of_room; /* U49 */
 

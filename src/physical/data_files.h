@@ -16,7 +16,7 @@
 /* pg_wal and each tablespace can be on a file system of its own, so they have their stages inside them. */
 #define INNER_STAGE "pgsql_tmp_stage"
 #define WAL_STAGE XLOGDIR "/" INNER_STAGE
-/* U26: segments from before the last clone.  In pg_wal itself, the gap after them would stop the WAL summarizer. */
+/* U26, U53: segments from before the last clone.  In pg_wal itself, the gap after them would stop the WAL summarizer. */
 #define UNARCHIVED_WAL XLOGDIR "/pgsql_tmp_unarchived"
 /* U48: the WAL that the node has stored without replaying it. */
 #define STORED_WAL XLOGDIR "/pgsql_tmp_stored"

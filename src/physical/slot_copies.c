@@ -213,7 +213,7 @@ static void fetch_mappings(const struct control *control)
 	}
 }
 
-static void fetch_segment(const struct control *control, XLogSegNo segment, const char *name)
+static void download_segment(const struct control *control, XLogSegNo segment, const char *name)
 {
 	int file = create_file(INCOMING_SEGMENT);
 
@@ -221,6 +221,19 @@ static void fetch_segment(const struct control *control, XLogSegNo segment, cons
 		ereport(ERROR,
 				(errcode(ERRCODE_IO_ERROR), errmsg("could not fetch WAL segment %s from the primary", name)));
 	(void) CloseTransientFile(file);
+}
+
+/* A node that has cloned has kept most segments.  Each timeline is written only once, so the name of a complete one identifies its contents. */
+static void fetch_segment(const struct control *control, XLogSegNo segment, const char *name, int64 n_missing)
+{
+	if (!archiving_take_kept_segment(control, name, INCOMING_SEGMENT))
+	{
+		if (n_missing * wal_segment_size > (int64) (disk_room(XLOGDIR) / 2))
+			ereport(ERROR, (errcode(ERRCODE_DISK_FULL),
+							errmsg("the WAL that the slot needs would take over half of the free disk space"),
+							errhint("Let the slot's consumer catch up, or free some space.")));
+		download_segment(control, segment, name);
+	}
 	/* Otherwise this node would archive the segment a second time after its promotion. */
 	XLogArchiveForceDone(name);
 	(void) durable_rename(INCOMING_SEGMENT, file_join(XLOGDIR, name), ERROR);
@@ -230,6 +243,7 @@ static void fetch_segment(const struct control *control, XLogSegNo segment, cons
 static void fetch_wal(const struct control *control, XLogSegNo first)
 {
 	List *history = readTimeLineHistory((TimeLineID) control->term);
+	int n_kept = list_length(file_names_in(UNARCHIVED_WAL));
 	MemoryContext memory =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv segment", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(memory);
@@ -246,13 +260,8 @@ static void fetch_wal(const struct control *control, XLogSegNo first)
 		MemoryContextReset(memory);
 		XLogFileName(name, tliOfPointInHistory((segment + 1) * wal_segment_size - 1, history), segment,
 					 wal_segment_size);
-		if (file_exists(file_join(XLOGDIR, name)))
-			continue;
-		if ((segment + 1 - first) * wal_segment_size > disk_room(XLOGDIR) / 2)
-			ereport(ERROR, (errcode(ERRCODE_DISK_FULL),
-							errmsg("the WAL that the slot needs would take over half of the free disk space"),
-							errhint("Let the slot's consumer catch up, or free some space.")));
-		fetch_segment(control, segment, name);
+		if (!file_exists(file_join(XLOGDIR, name)))
+			fetch_segment(control, segment, name, (int64) (segment + 1 - first) - n_kept);
 	}
 	MemoryContextSwitchTo(caller);
 }
@@ -428,14 +437,18 @@ static List *list_copies(void)
 	return names;
 }
 
-static bool has_shared_slots(void)
+/* Returns whether there is a sample to go by.  A copy that was ahead of this node's WAL would skip what the node writes there after its promotion. */
+static bool prepare_sample(const struct control *control)
 {
-	ListCell *cell;
-
-	foreach (cell, slots_list())
-		if (slots_is_shared(lfirst(cell)))
-			return true;
-	return false;
+	if (!slots_may_exist_on(control->primary_id) && slots_oldest_lsn() == PG_UINT64_MAX)
+	{
+		link_close(&primary);
+		sample.originals = NIL;
+		return true;
+	}
+	if (sample.term != control->term)
+		take_sample(control);
+	return sample.term != 0 && GetXLogReplayRecPtr(NULL) >= sample.lsn;
 }
 
 void slot_copies_maintain(const struct control *control, bool follows_primary)
@@ -445,23 +458,19 @@ void slot_copies_maintain(const struct control *control, bool follows_primary)
 	const char *missing = "";
 	ListCell *cell;
 
-	if (clock_ms() < due_ms || strstr(paxoskv_suspend_at, "slot_copies") != NULL)
-		return;
-	if (!follows_primary || (!slots_may_exist_on(control->primary_id) && !has_shared_slots()))
-	{
+	if (!follows_primary)
 		link_close(&primary);
-		sample.term = 0;
-	}
-	else if (sample.term != control->term)
-		take_sample(control);
-	if (follows_primary || is_primary)
-		due_ms = clock_ms() + INTERVAL_MS;
-	/* A copy that was ahead of this node's WAL would skip what this node writes there after its promotion. */
-	if (!is_primary && (sample.term == 0 || GetXLogReplayRecPtr(NULL) < sample.lsn))
+	if ((!follows_primary && !is_primary) || clock_ms() < due_ms ||
+		strstr(paxoskv_suspend_at, "slot_copies") != NULL)
+		return;
+	due_ms = clock_ms() + INTERVAL_MS;
+	if (!is_primary && !prepare_sample(control))
 		return;
 	sample.term = 0;
 	foreach (cell, is_primary ? paxoskv_settings_physical_slots() : list_copies())
 		if (!try_slot(is_primary ? create_original : update_copy, control, lfirst(cell)))
 			missing = lfirst(cell);
 	publish_missing(missing);
+	if (missing[0] == '\0')
+		pg_atomic_write_u32(&physical_board->has_copied_slots, 1);
 }

@@ -83,6 +83,21 @@ uint64 slots_digest(void)
 	return digest;
 }
 
+XLogRecPtr slots_oldest_lsn(void)
+{
+	XLogRecPtr oldest = PG_UINT64_MAX;
+	ListCell *cell;
+
+	foreach (cell, slots_list())
+	{
+		const ReplicationSlot *slot = lfirst(cell);
+
+		if (slots_is_shared(slot) && slot->data.restart_lsn != InvalidXLogRecPtr)
+			oldest = Min(oldest, slot->data.restart_lsn);
+	}
+	return oldest;
+}
+
 /* ---------------------------------------------------------------- the other nodes' slots */
 
 /* Returns false if the node has not reported its slots, which release 0.7.0 never does. */

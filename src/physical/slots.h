@@ -21,6 +21,8 @@ extern List *slots_list(void);
 extern bool slots_is_shared(const ReplicationSlot *slot);
 /* Returns the number of usable shared slots in the high bits, and a hash of their names in the low ones.  Both are 0 if there are none. */
 extern uint64 slots_digest(void);
+/* Returns the oldest position that a shared slot needs, or the largest possible one if there is none. */
+extern XLogRecPtr slots_oldest_lsn(void);
 /* Whether that node may have shared slots. */
 extern bool slots_may_exist_on(uint32 node_id);
 /* U54: whether that node's usable shared slots are other than the primary's. */

@@ -59,6 +59,8 @@ $cluster->query(1, 'SELECT paxos_alter_node(2, preference => 1)');
 
 # Enough WAL that the clones below do not bring the slots' segments along.
 $cluster->change('INSERT INTO t VALUES (0); SELECT pg_switch_wal(); CHECKPOINT') for 1 .. 3;
+my $oldest = $cluster->node(1)->data_dir . '/pg_wal/' . $cluster->query(1, "SELECT pg_walfile_name(restart_lsn + 1) FROM pg_replication_slots WHERE slot_name = 'archive'");
+my $identity = join ' ', (stat $oldest)[ 1, 9 ];
 is($cluster->diverge('INSERT INTO t VALUES (-1)'), 3, 'an election prefers the node that has it');
 $cluster->query(3, 'SELECT paxos_alter_node(2, preference => 0)');
 $cluster->start(1);
@@ -66,6 +68,7 @@ $cluster->wait_for_log(1, qr/has replaced the data directory/);
 $cluster->resume(2);
 $cluster->settle;
 $cluster->comes_to_show($_, $slots, $shared, "node $_ gets its copies while the consumers are away") for 1, 2;
+is(join(' ', (stat $oldest)[ 1, 9 ]), $identity, '... the clone with WAL that it has kept');
 $cluster->comes_to_show(3, $findings, '', '... and health has no more to say');
 
 # ---------------------------------------------------------------- planned changes
