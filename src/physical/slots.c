@@ -51,15 +51,15 @@ List *slots_list(void)
 	return slots;
 }
 
-/* Only the primary's setting counts, so that the nodes cannot disagree. */
+/* A standby copies what the primary lists, whatever its own setting.  That only tells it which of its slots were originals. */
 bool slots_is_shared(const ReplicationSlot *slot)
 {
 	ListCell *cell;
 
 	if (SlotIsLogical(slot))
 		return compat_slot_fails_over(slot);
-	if (RecoveryInProgress())
-		return strcmp(NameStr(slot->data.plugin), PHYSICAL_COPY_MARK) == 0;
+	if (RecoveryInProgress() && strcmp(NameStr(slot->data.plugin), PHYSICAL_COPY_MARK) == 0)
+		return true;
 	foreach (cell, paxoskv_settings_physical_slots())
 		if (strcmp(lfirst(cell), NameStr(slot->data.name)) == 0)
 			return true;

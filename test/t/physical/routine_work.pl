@@ -76,8 +76,7 @@ for my $round (0 .. $rounds - 1)
 {
 	$subscriber->safe_psql('postgres', 'ALTER SUBSCRIPTION feed ENABLE') if $has_failover_slots && $round == int($rounds / 2);
 	my $primary = $cluster->settle;
-	$cluster->wait_for('the copies', sub { $cluster->query($primary, "SELECT count(*) FROM paxos_health() WHERE problem LIKE '%no usable copy%'") == 0 })
-	  if !$ENV{PAXOSKV_TEST_HASTY};
+	$cluster->wait_for('the copies', sub { $cluster->query($primary, "SELECT count(*) FROM paxos_health() WHERE problem LIKE '%no usable copy%'") == 0 });
 	# Each client has committed again, so that its failure in the last event is not counted for this one.
 	my $offset = -s $journal;
 	$cluster->wait_for('commits', sub { (() = slurp_file($journal, $offset) =~ /^\d+$/mg) > 50 });

@@ -103,7 +103,7 @@ if ($has_failover_slots)
 
 # ---------------------------------------------------------------- ending
 
-set_on(1, "SET paxoskv.physical_slots = ''");
+set_on($_, "SET paxoskv.physical_slots = ''") for 1 .. 3;
 $cluster->comes_to_show(2, $slots, '', 'the copies go when the primary no longer shares its slots');
 like($cluster->query(1, $slots), qr/^archive/, '... but the original stays');
 $cluster->query(2, "SELECT count(pg_create_physical_replication_slot('filler_' || n)) FROM generate_series(2, current_setting('max_replication_slots')::int) AS n");
