@@ -153,7 +153,7 @@ typedef struct Member
 	uint32 node_id;
 	bool answers;
 	bool is_checking; /* it has the tables, so its answer is worth waiting for */
-	bool is_witness;
+	bool is_blind;    /* it cannot read a proposal, as a witness or a delayed replica */
 	struct configuration_report report;
 } Member;
 
@@ -181,7 +181,7 @@ static bool copy_members(Member members[PAXOS_MAX_MEMBERS], int *n, uint64 asked
 		members[*n] = (Member){node->node_id, answers && node->details.configuration.port != 0,
 							   can_read && (!paxoskv_physical || node->node_id == (uint32) paxoskv_node_id ||
 											(node->vitals & VITAL_STREAMS) != 0),
-							   .report = node->details.configuration};
+							   (node->vitals & VITAL_DELAYS) != 0, node->details.configuration};
 		is_complete &= answers || !node->connected;
 	}
 	LWLockRelease(paxos_shared->status_lock);
@@ -206,8 +206,8 @@ static int ask_members(Member members[PAXOS_MAX_MEMBERS])
 	ConditionVariableCancelSleep();
 	for (Member *member = members; member < members + n; member++)
 	{
-		member->is_witness = shmem_is_witness(member->node_id);
-		member->is_checking &= !member->is_witness;
+		member->is_blind |= shmem_is_witness(member->node_id);
+		member->is_checking &= !member->is_blind;
 		make_valid(member->report.refusal);
 		make_valid(member->report.problem);
 		make_valid(member->report.overridden);
@@ -230,7 +230,7 @@ static int await_members(Member members[PAXOS_MAX_MEMBERS], uint64 proposal, uin
 
 		CHECK_FOR_INTERRUPTS();
 		for (const Member *member = members; member < members + n; member++)
-			is_complete &= !(member->is_checking || (is_restart && member->is_witness && member->answers)) ||
+			is_complete &= !(member->is_checking || (is_restart && member->is_blind && member->answers)) ||
 						   (member->report.checked >= proposal && member->report.version >= version);
 		if (is_complete || request_time_left(deadline) == 0)
 			return n;
@@ -258,14 +258,14 @@ static const char *find_objection(const Member *members, int n, uint64 proposal,
 		bool has_checked = member->answers && member->report.checked >= proposal;
 		bool must_check = is_restart && member->answers && !configuration_awaits_promotion(&member->report);
 
-		if (member->is_witness && !is_restart)
+		if (member->is_blind && !is_restart)
 			continue;
-		if (member->answers && member->report.checked > proposal && !member->is_witness)
+		if (member->answers && member->report.checked > proposal && !member->is_blind)
 			refuse_concurrent_change();
 		if (has_checked && member->report.refusal[0] != '\0')
 			return psprintf("On node %u, %s", member->node_id, member->report.refusal);
 		if (!has_checked && (member->node_id == (uint32) paxoskv_node_id || must_check))
-			return psprintf(member->is_checking || member->is_witness
+			return psprintf(member->is_checking || member->is_blind
 								? "Node %u has not checked it in time; see paxos_health()"
 								: "Node %u cannot check it until it streams from the primary",
 							member->node_id);
@@ -284,7 +284,7 @@ static const char *find_override(const Member *members, int n, uint64 proposal, 
 	if (setting != NULL && configuration_is_overruled(setting, strchr(item, '=') + 1))
 		return psprintf("That value of %s would have no effect, because physical mode overrides it", name);
 	for (const Member *member = members; member < members + n; member++)
-		if (member->answers && !member->is_witness && member->report.checked == proposal &&
+		if (member->answers && !member->is_blind && member->report.checked == proposal &&
 			strstr(psprintf(", %s,", member->report.ineffective), psprintf(", %s,", name)) == NULL)
 			return NULL;
 	return psprintf(

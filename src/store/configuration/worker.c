@@ -153,7 +153,13 @@ static const char *judge_proposal(Job *job)
 	return refusal[0] != '\0' ? psprintf("without its own overrides" FORCEABLE ", %s", refusal) : "";
 }
 
-/* Returns false if the tables are still behind at the deadline. */
+/* U57 */
+static bool is_delayed(void)
+{
+	return (pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_DELAYS) != 0;
+}
+
+/* Returns false if the tables are still behind at the deadline.  A delayed replica goes on without them, and remains due for another run. */
 static bool await_documents(Job *job)
 {
 	uint64 deadline = clock_ms() + CATCH_UP_MS;
@@ -166,6 +172,11 @@ static bool await_documents(Job *job)
 			(job->board.slot == 0 && job->board.restore.version == 0))
 			return true;
 		run_in_transaction(&(Step){read_documents, job});
+		if (!job->has_caught_up && is_delayed())
+		{
+			job->board.n_wanted = job->board.n_done;
+			return true;
+		}
 		if (job->has_caught_up || request_time_left(deadline) == 0)
 			return job->has_caught_up;
 	}
@@ -203,9 +214,9 @@ void paxoskv_configuration_main(Datum argument)
 		install_latest(&job);
 	if (board->trial_wanted > board->n_done)
 		strlcpy(board->start_problem, try_step(check_restart, &job), sizeof(board->start_problem));
-	/* CF6: a witness cannot read a proposal, and takes each for that of a restart. */
+	/* CF6: a witness or a delayed replica cannot read a proposal, and takes each for that of a restart. */
 	restart.revision = board->slot;
-	if (shmem_is_witness((uint32) paxoskv_node_id))
+	if (shmem_is_witness((uint32) paxoskv_node_id) || (!job.has_caught_up && board->slot != 0))
 		job.proposal = &restart;
 	if (job.proposal != NULL && job.proposal->revision != board->checked)
 	{

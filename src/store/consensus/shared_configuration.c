@@ -101,10 +101,10 @@ void shared_configuration_heard(const struct configuration_report *report)
 static bool has_tables(const ConfigurationBoard *board)
 {
 	if (RecoveryInProgress())
-		return HotStandbyActive() &&
-			   (board->version != 0 || board->restore.version != 0 ||
-				shmem_is_witness((uint32) paxoskv_node_id) ||
-				(pg_atomic_read_u32(&paxos_shared->state.vitals.physical) & VITAL_STREAMS) != 0);
+		return HotStandbyActive() && (board->version != 0 || board->restore.version != 0 ||
+									  shmem_is_witness((uint32) paxoskv_node_id) ||
+									  (pg_atomic_read_u32(&paxos_shared->state.vitals.physical) &
+									   (VITAL_STREAMS | VITAL_DELAYS)) != 0);
 	return paxos_shared->report.database == DATABASE_READY &&
 		   pg_atomic_read_u32(&paxos_shared->backup.lacks_state) == 0;
 }

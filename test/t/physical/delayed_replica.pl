@@ -44,6 +44,7 @@ $cluster->comes_to_show($cluster->primary, $verdict, '', '... in a healthy clust
 
 set_delay(4, 0);
 $cluster->is_everywhere("SELECT to_regclass('t')", '', 'without the delay, it catches up');
+$cluster->comes_to_show(4, 'SHOW work_mem', '7MB', '... also with the shared settings');
 is($cluster->rejoins(4), '', '... and needs no clone');
 
 done_testing();

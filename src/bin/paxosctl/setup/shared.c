@@ -147,8 +147,11 @@ static bool report_nodes(struct connection *connection, const char *version)
 
 	for (int i = 0; i < PQntuples(rows); i++)
 		setup_print("%s", PQgetvalue(rows, i, 0));
-	return PQntuples(
-			   sql_try(connection, DATA_NODES "SELECT FROM nodes WHERE version < $1::bigint", version)) == 0;
+	return PQntuples(sql_try(connection,
+							 DATA_NODES
+							 "SELECT FROM nodes WHERE version < $1::bigint AND node_id NOT IN"
+							 " (SELECT node_id FROM paxoskv.stat_physical WHERE state = 'delayed')",
+							 version)) == 0;
 }
 
 /* The expressions can use the columns of the latest version, and the three values as $1 to $3. */
