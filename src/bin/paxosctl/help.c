@@ -121,8 +121,8 @@ static const struct
 	[MODE_KEYS] = {"Common commands for keys",
 				   {"get", "put", "delete", "watch", "lock", "status", "health", "ui", "backup", "join"}},
 	[MODE_PHYSICAL] = {"Common commands in physical mode",
-					   {"status", "health", "transfer-primary", "ui", "members", "restart", "settings set",
-						"rules add", "join", "leave"}}};
+					   {"status", "health", "transfer-primary", "pause", "resume", "restart", "settings set",
+						"rules add", "join", "upgrade"}}};
 
 /* Asks in a child process that a timer ends, because libpq cannot limit the time for looking up a host name. */
 static enum mode find_mode(const struct connection *given)
