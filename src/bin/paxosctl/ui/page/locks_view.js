@@ -15,7 +15,7 @@ const MAX_ROWS = 200;
 
 // Locks sort first, each with its queue in order. The limit applies to both kinds separately.
 const LEASES = `SELECT * FROM (
-		SELECT lease, lock, node_id, extract(epoch FROM ttl) AS ttl, keys, 
+		SELECT lease, lock, node_id, extract(epoch FROM ttl) AS ttl, keys,
 			extract(epoch FROM least(renewed_at - now() + ttl, ttl)) AS remaining,
 			lock IS NOT NULL AS is_lock, count(*) OVER (PARTITION BY lock IS NULL) AS total,
 			row_number() OVER (PARTITION BY lock IS NULL ORDER BY lock, lease) AS number
