@@ -8,7 +8,8 @@
  *	 board.c			shared memory
  *	 control_host.c		the control state as the consensus worker's state machine
  *	 steward_worker.c	gathers the facts for those decisions, and carries them out
- *	 switchover.c		paxos_transfer_primary(), and the drain that precedes a transfer
+ *	 switchover.c		the choice of a successor, and the drain that precedes a transfer
+ *	 transfer_functions.c	paxos_transfer_primary() and paxos_set_failover()
  *	 wal_keeper.c		retains WAL for the other members, and does whatever else may wait for a disk
  *	 disk_space.c		full disks, the space that unarchived WAL takes, and the room for a clone
  *	 runaways.c			stops the transactions that are about to fill a disk

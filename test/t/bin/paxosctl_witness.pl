@@ -68,6 +68,12 @@ subtest 'settings and restarts' => sub {
 	like($cluster->ctl(3, 'restart', '--all'), qr/^0 .*moving the primary from node 1 to node 2/s, 'a rolling restart');
 	isnt(on(3, 'SELECT pg_postmaster_start_time()'), $started, '... includes it');
 	comes_to_be_healthy($cluster, 2, '... and leaves the cluster healthy');
+	my $lower = on(1, 'SHOW max_locks_per_transaction') - 1;
+	$cluster->ctl(1, 'settings', 'set', 'max_locks_per_transaction', $lower);
+	like($cluster->ctl(1, 'restart'), qr/^0 .*restarting node 1 with the lower settings/s, 'the only standby can lower a setting');
+	is(on(1, 'SHOW max_locks_per_transaction'), $lower, '... which takes effect');
+	like($cluster->ctl(1, 'transfer-primary', 2), qr/^0 /, '... and the primary can move back');
+	comes_to_be_healthy($cluster, 2, '... in a healthy cluster');
 };
 
 subtest 'without the standby' => sub {

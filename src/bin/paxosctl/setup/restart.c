@@ -261,8 +261,7 @@ static void switch_over(struct setup *setup, const char *primary, const char *st
 		setup_fail("no node can take over from the primary, node %s\nHINT:  See \"paxosctl health\".",
 				   primary);
 	if (lowers && PQgetvalue(row, 0, 2)[0] == 't')
-		setup_fail(
-			"node %s would accept no connections for a moment\nHINT:  Run this command on the primary.", id);
+		shared_go_through_primary(setup);
 	if (lowers)
 		restart_node(setup, id, start_time(setup, id), true);
 	await_turn(setup, primary);

@@ -58,6 +58,17 @@ static struct connection *find_writable(struct setup *setup, bool may_fail)
 	return &setup->member;
 }
 
+void shared_go_through_primary(struct setup *setup)
+{
+	if (find_writable(setup, false) == &setup->member)
+	{
+		connection_leave(&setup->local, NULL);
+		setup->local = setup->member;
+		setup->member = (struct connection){0};
+	}
+	connection_pin(&setup->local, -1);
+}
+
 struct connection *shared_connect(struct setup *setup)
 {
 	static const char options[] = SETUP_OPTIONS PATIENCE;
@@ -69,12 +80,8 @@ struct connection *shared_connect(struct setup *setup)
 		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use the join file.",
 				   PQuser(any->server));
 	/* A witness has no shared configuration, so the primary takes its place. */
-	if (local_is_witness(setup) && find_writable(setup, false) == &setup->member)
-	{
-		connection_leave(any, NULL);
-		*any = setup->member;
-		setup->member = (struct connection){0};
-	}
+	if (local_is_witness(setup))
+		shared_go_through_primary(setup);
 	return any;
 }
 

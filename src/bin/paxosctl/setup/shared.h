@@ -10,6 +10,8 @@
 struct connection *shared_connect(struct setup *setup);
 /* After that: returns one on which the cluster can be changed, which in physical mode leads to the primary.  Returns NULL if it finds none. */
 struct connection *shared_try_writable(struct setup *setup);
+/* Unless the primary is among the given hosts, makes it take the place of the local server. */
+void shared_go_through_primary(struct setup *setup);
 /* Connects like those two, and fails if it finds no such connection. */
 struct connection *shared_connect_for_change(struct setup *setup);
 
