@@ -329,9 +329,9 @@ static void propose(const Document *document, const List *changed)
 			 errmsg("the %s was refused",
 					document->is_restart ? "restart" : "change of the shared configuration"),
 			 errdetail_internal("%s. Nothing was changed.", objection),
-			 override != NULL ? errhint("To share the value in any case, use --force. It takes effect on a "
-										"node once its override is removed, as with ALTER SYSTEM RESET.")
-							  : 0));
+			 override != NULL
+				 ? errhint("Remove the override if you can, or share the value in any case with --force.")
+				 : 0));
 }
 
 static void commit(const char *text, uint64 version)
