@@ -191,8 +191,8 @@ static bool switch_primary(const struct upgrade *upgrade)
 				   "HINT:  To stay with this version, see \"Going back\" in the manual.",
 				   upgrade->old_version);
 	}
-	(void) step_run(upgrade, "commit", "upgraded " RESET_SIGNAL_FILE " " UPGRADED_FILE);
 	setup_print("From here on, there is no way back to PostgreSQL %s.", upgrade->old_version);
+	(void) step_run(upgrade, "commit", "upgraded " RESET_SIGNAL_FILE " " UPGRADED_FILE);
 	return true;
 }
 
