@@ -233,13 +233,13 @@ pg_noreturn static void report_failure(struct control_transfer transfer, const s
 						   control->primary_id, control->renewal.timeout_ms),
 				 errhint("Repeat the transfer after that time, and see paxos_health().")));
 	if (is_unchanged && transfer.cause != CAUSE_FORCE && start_problem[0] != '\0')
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("node %u did not become the primary", node_id),
-			 errdetail("Node %u has to restart for that, but %s. The primary and its sessions are unchanged.",
-					   control->primary_id, start_problem),
-			 errhint("Correct that node's files or the shared configuration, and repeat the transfer.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u did not become the primary", node_id),
+				 errdetail("Node %u has to restart for that, and its trial start has failed: %s. The primary "
+						   "and its sessions are unchanged.",
+						   control->primary_id, start_problem),
+				 errhint("Correct that node's files or the shared configuration, and repeat the transfer.")));
 	if (obstacle == NULL && blocker != 0)
 		obstacle = psprintf("Process %u on node %u did not finish its transaction in time.", blocker,
 							control->primary_id);

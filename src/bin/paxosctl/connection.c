@@ -720,7 +720,9 @@ enum reach connection_open(struct connection *connection, int64_t until)
 	may_time_out = reach == REACH_YES && defaults != NULL && PQserverVersion(connection->server) >= 170000;
 	if (reach == REACH_YES)
 		reach = identify(connection, defaults != NULL, until);
-	/* A short transaction_timeout can end even the statement that turns it off.  This server is now known to accept that option. */
+	else if (reach == REACH_NO && defaults != NULL && connection->nodes[at].trouble != NULL)
+		may_time_out = strstr(connection->nodes[at].trouble, "transaction timeout") != NULL;
+	/* A short transaction_timeout can end the login, or the statement that turns it off.  This server is now known to accept that option. */
 	if (reach == REACH_NO && may_time_out && now_ms() < until)
 	{
 		defaults = SESSION_OPTIONS " -c transaction_timeout=0";

@@ -34,6 +34,7 @@
 /* This variable also passes the program's path to the shell, which saves quoting it. */
 #define TRIAL "PAXOSKV_TRIAL"
 #define COMMAND "\"$" TRIAL "\" -D " DIRECTORY " -c log_line_prefix= -C shared_memory_size 2>&1 </dev/null"
+#define LOGIN_MS 100
 #define LOADED "paxoskv is loaded"
 #define REJECTED "paxoskv has found no use of "
 
@@ -295,6 +296,17 @@ static void check_log_directory(const List *settings)
 		ereport(ERROR, (errcode_for_file_access(), errmsg("could not write to directory \"%s\": %m", path)));
 }
 
+/* A login is a transaction too, and this limit applies to it before any option of the client does. */
+static void check_login_time(const List *settings)
+{
+	int limit_ms;
+
+	if (parse_int(value_of(settings, "transaction_timeout", "0"), &limit_ms, GUC_UNIT_MS, NULL) &&
+		limit_ms > 0 && limit_ms < LOGIN_MS)
+		ereport(ERROR,
+				(errmsg("logins would fail unless transaction_timeout is 0 or at least %d ms", LOGIN_MS)));
+}
+
 /* No session could begin if one of these failed to load.  This worker is short-lived, so it can try that itself. */
 static void check_libraries(const List *settings, const char *name, const char *directory)
 {
@@ -377,6 +389,7 @@ static List *try_directory(const List *settings, Trial trial)
 		check_memory(settings, megabytes);
 	check_existing_objects(settings);
 	check_log_directory(settings);
+	check_login_time(settings);
 	return list_concat(rejected, begin_session(settings));
 }
 

@@ -12,6 +12,7 @@ my $cluster = PaxosKV::Physical->new(conf => "wal_buffers = -1\n");
 my $primary = $cluster->settle;
 my ($standby, $other) = $cluster->standbys;
 my @all = ($standby, $other, $primary);
+my $has_transaction_timeout = $cluster->query($primary, 'SHOW server_version_num') >= 170000;
 
 sub ctl { my ($ids, @words) = @_; my ($status, $out, $err) = PaxosKV::Ctl->new($cluster, @$ids)->run(@words); return "$status $out$err"; }
 sub await_value { my ($id, $sql, $value) = @_; return $cluster->wait_for("$sql to be $value", sub { $cluster->try($id, $sql)->{out} eq $value }); }
@@ -20,6 +21,7 @@ sub count_problems { return "SELECT count(*) FROM paxos_health() WHERE problem ~
 subtest 'settings that physical mode overrides' => sub {
 	like(ctl(\@all, qw(settings set), $_), qr/^2 .*no effect, because physical mode/s, "$_ is refused")
 	  for qw(fsync=off wal_log_hints=off synchronous_commit=local max_replication_slots=2 recovery_end_command=announce);
+	like(ctl(\@all, qw(settings set transaction_timeout 1ms)), qr/^2 .*logins would fail/s, 'so is a timeout that would end each login') if $has_transaction_timeout;
 	like(ctl(\@all, qw(settings set fsync=true wal_buffers=-1 synchronous_commit=remote_apply)), qr/^0 (?!.*overrides)/s, 'values that take effect are accepted');
 	like(ctl(\@all, qw(settings set --force synchronous_commit=off recovery_end_command=/absent)), qr/^0 /, 'the others can be forced');
 	is(ctl(\@all, qw(-At settings)), "0 fsync|true||\nrecovery_end_command|/absent|1, 2, 3|\nsynchronous_commit|off|1, 2, 3|\nwal_buffers|-1||\n", '... and are listed as overridden');
@@ -28,7 +30,7 @@ subtest 'settings that physical mode overrides' => sub {
 subtest 'defaults of roles and databases' => sub {
 	my %defaults = (default_transaction_isolation => 'serializable', default_transaction_read_only => 'on', statement_timeout => 1, lock_timeout => 1,
 		idle_session_timeout => 1, client_min_messages => 'debug5', datestyle => 'German', search_path => 'pg_temp', role => 'app', row_security => 'off',
-		'paxoskv.commit_timeout' => 1, local_preload_libraries => 'absent', client_encoding => 'SJIS', $cluster->query($primary, 'SHOW server_version_num') >= 170000 ? (transaction_timeout => 1) : ());
+		'paxoskv.commit_timeout' => 1, local_preload_libraries => 'absent', client_encoding => 'SJIS', $has_transaction_timeout ? (transaction_timeout => 1) : ());
 	$cluster->query($primary, 'CREATE ROLE operator SUPERUSER LOGIN;' . join ';', map { "ALTER ROLE operator SET $_ = '$defaults{$_}'" } sort keys %defaults);
 	await_value($standby, q{SELECT count(*) FROM pg_roles WHERE rolname = 'operator'}, 1);
 	like(ctl([$standby], qw(-U operator), @$_), qr/^[01] (?!.*paxosctl:)/s, "do not affect @$_ on a standby") for [qw(ready standby)], ['status'], ['nodes'], ['health'], ['settings'];
@@ -38,7 +40,7 @@ subtest 'defaults of roles and databases' => sub {
 subtest 'a primary that would not start again' => sub {
 	my $term = $cluster->query($primary, 'SELECT term FROM paxos_status()');
 	$cluster->query($primary, q{ALTER SYSTEM SET shared_buffers = '4TB'});
-	like(ctl([$standby], 'transfer-primary', $standby), qr/^2 .*Node $primary has to restart for that, but .* of shared memory/s, 'is not replaced, even before a reload');
+	like(ctl([$standby], 'transfer-primary', $standby), qr/^2 .*Node $primary has to restart for that, .* of shared memory/s, 'is not replaced, even before a reload');
 	ok(await_value($other, count_problems("Node $primary may not start again"), 1), '... and health reports it');
 	$cluster->query($primary, 'ALTER SYSTEM RESET shared_buffers');
 	$cluster->query($primary, 'SELECT pg_reload_conf()');
