@@ -261,6 +261,13 @@ pageTest("markup stays text in every view", "keys", async (page) => {
 	}
 });
 
+pageTest("the SQL view has the defaults of its database, as psql would", "sql", async (page) => {
+	for (const node of [1, 2, 3]) await sql(node, "ALTER DATABASE postgres SET lock_timeout = '77min'");
+	const shown = await page.runSql("SHOW lock_timeout");
+	for (const node of [1, 2, 3]) await sql(node, "ALTER DATABASE postgres RESET lock_timeout");
+	assert.match(shown, /77min/);
+});
+
 pageTest("a value of 4 MB is shown, downloaded and replaced whole", "keys", async (page) => {
 	const value = 'é"\n.'.repeat(830000);
 	await sql(1, `SELECT paxos_put('large', repeat(E'é"\\n.', 830000))`);

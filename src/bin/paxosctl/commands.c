@@ -68,7 +68,8 @@ const struct command commands[] = {
 	 "and closed to applications. With --keep it stays open instead, and all other nodes\n"
 	 "are removed. No data is deleted. The command shows all changes, and asks first.\n"
 	 "\n"
-	 "--force goes on without a majority. With --keep, that can lose the latest commits.",
+	 "--force closes the server even if it cannot be removed from its cluster, as without\n"
+	 "a majority. With --keep, that can lose the latest commits.",
 	 run_leave},
 	{"upgrade", "VERSION [PRIMARY]", 1, 2, PLANS | ONE(OPTION_NAME), COMPLETE_NOTHING,
 	 "upgrade a cluster in physical mode to a new major version",
@@ -92,7 +93,9 @@ const struct command commands[] = {
 	 "configuration; one that is down does so when it returns. Write a value as in\n"
 	 "postgresql.conf, but without its quotes, and a negative one as NAME=VALUE:\n"
 	 "\n"
-	 "    paxosctl settings set work_mem 64MB log_min_duration_statement=-1",
+	 "    paxosctl settings set work_mem 64MB log_min_duration_statement=-1\n"
+	 "\n"
+	 "A value that every node overrides is refused, unless --force is given.",
 	 run_settings_set},
 	{"settings reset", "NAME...", 1, WORDS_MAX, ONE(OPTION_FORCE), COMPLETE_NOTHING,
 	 "return settings to each node's own values", NULL, run_settings_reset},
@@ -103,7 +106,8 @@ const struct command commands[] = {
 	{"rules add", "RULE [POSITION]", 1, 2, ONE(OPTION_FORCE), COMPLETE_NOTHING,
 	 "add a login rule on all nodes",
 	 "The rule goes after the other shared ones, unless a position is given. It is refused\n"
-	 "if it would lock out a node or the administrator.\n"
+	 "if it would certainly lock out a node or the administrator, or could never match;\n"
+	 "--force overrides that. \"map NAME SYSTEM-USER ROLE\" adds a line of pg_ident.conf.\n"
 	 "\n"
 	 "    paxosctl rules add 'hostssl shop app 10.1.0.0/16 scram-sha-256'",
 	 run_rules_add},
@@ -115,7 +119,10 @@ const struct command commands[] = {
 	{"config-history", "", 0, 0, 0, COMPLETE_NOTHING,
 	 "list the last 100 changes of shared settings and rules", NULL, run_config_history},
 	{"config-restore", "VERSION", 1, 1, ONE(OPTION_FORCE), COMPLETE_NOTHING,
-	 "return to an earlier version of both", NULL, run_config_restore},
+	 "return to an earlier version of both",
+	 "This also works without a primary or a majority. If the exit status is 3, repeat it\n"
+	 "when the cluster is back.",
+	 run_config_restore},
 	{"restart", "", 0, 0, ONE(OPTION_ALL), COMPLETE_NOTHING, "restart the nodes that need it, one at a time",
 	 "The primary or the leader comes last. In physical mode, another node takes over first,\n"
 	 "so only the connections to the node that is restarting end. --all restarts every\n"

@@ -25,6 +25,7 @@ void ui_prepare_models(struct ui *ui, const struct connection *given)
 	ui->models[SESSION_CONSOLE] = connection_duplicate(
 		given, ui->read_only ? NO_RELAY READ_ONLY CONSOLE_OPTIONS : NO_RELAY CONSOLE_OPTIONS);
 	ui->models[SESSION_USER] = connection_duplicate(given, ui->read_only ? NO_RELAY READ_ONLY : NO_RELAY);
+	ui->models[SESSION_USER].keeps_defaults = true;
 }
 
 PGresult *ui_execute(PGconn *server, const char *sql, int64_t timeout_ms)
