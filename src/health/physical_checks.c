@@ -246,13 +246,16 @@ void check_shared_slots(Checker *checker)
 			   psprintf("Node %u could not create the replication slot \"%s\".", node->id, slot),
 			   "Remove the cause that its server log names.");
 	else if (node->wal.state == MEMBER_STREAMING && node->wal.votes &&
+			 slots_may_exist_on(checker->evidence->view.primary_id) &&
 			 slots_differ(node->id, checker->evidence->view.primary_id))
 		report(checker, DEGRADED,
 			   psprintf("Node %u has no usable copy of %s, which a failover to that node would lose.",
 						node->id,
 						slot[0] != '\0' ? psprintf("the replication slot \"%s\"", slot)
 										: "one of the primary's replication slots"),
-			   "A new slot is copied within seconds. If this persists, see that node's server log.");
+			   "A new slot is copied within seconds. If this persists, see that node's server log. A slot "
+			   "that was "
+			   "far behind when it became shared needs its consumer to catch up, or that node to restart.");
 }
 
 /* A former primary keeps its other slots although their consumers have moved on, and so does one whose standbys have become members. */

@@ -103,12 +103,12 @@ bool replay_is_held(void)
 	return is_conflict(wait_event()) || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
 }
 
-/* Replay also works between two delays. */
+/* Replay also works between two delays, and is paused for a rescue. */
 bool replay_is_delayed(void)
 {
 	static uint64 waited_ms = 0;
 
-	if (wait_event() == WAIT_EVENT_RECOVERY_APPLY_DELAY)
+	if (wait_event() == WAIT_EVENT_RECOVERY_APPLY_DELAY || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED)
 		waited_ms = clock_ms();
 	return apply_delay_is_in_effect() && waited_ms != 0 && clock_ms() < waited_ms + DELAY_MEMORY_MS;
 }

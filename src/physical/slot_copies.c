@@ -15,8 +15,11 @@
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
 #include "access/xlogrecovery.h"
+#include "catalog/pg_database.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
+#include "storage/ipc.h"
+#include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
@@ -43,12 +46,12 @@
 #define INCOMING_SEGMENT XLOGDIR "/pgsql_tmp_incoming"
 
 /* The view lacks some fields, and the file has old positions.  Without a snapshot at its restart_lsn, a slot could skip transactions. */
-#define ORIGINAL_COLUMNS 4
+#define ORIGINAL_COLUMNS 5
 static const char originals_query[] =
 	"SELECT encode(pg_read_binary_file('pg_replslot/' || slot_name || '/state', 0, 4096, true), 'hex'),"
 	" restart_lsn - '0/0', coalesce(confirmed_flush_lsn - '0/0', 0),"
 	" encode(pg_read_binary_file('" SNAPSHOTS "/' || translate(restart_lsn::text, '/', '-') || '.snap',"
-	" 0, 500000000, true), 'hex') FROM pg_replication_slots AS slot"
+	" 0, 500000000, true), 'hex'), pg_current_wal_flush_lsn() - '0/0' FROM pg_replication_slots AS slot"
 	" WHERE NOT temporary AND restart_lsn IS NOT NULL AND (to_jsonb(slot) @> '{\"failover\": true}' OR"
 	" slot_type = 'physical' AND slot_name = ANY (regexp_split_to_array("
 	"lower(current_setting('paxoskv.physical_slots', true)), '[^a-z0-9_]+')))";
@@ -115,6 +118,8 @@ static bool add_original(char *const *row)
 	Original *original = palloc0(sizeof(*original));
 	ReplicationSlotPersistentData *data = &original->slot.data;
 	XLogRecPtr restart_lsn = strtou64(row[1], NULL, 10);
+	/* A consumer can confirm a position that does not exist, and which replay would never reach. */
+	XLogRecPtr end = strtou64(row[4], NULL, 10);
 
 	if (row[0] == NULL || strlen(row[0]) != 2 * (STATE_OFFSET + sizeof(*data)))
 		return false;
@@ -125,7 +130,7 @@ static bool add_original(char *const *row)
 	{
 		if (data->restart_lsn != restart_lsn)
 			return false;
-		data->confirmed_flush = Max(data->confirmed_flush, strtou64(row[2], NULL, 10));
+		data->confirmed_flush = Min(end, Max(data->confirmed_flush, strtou64(row[2], NULL, 10)));
 		compat_mark_slot_as_copy(data);
 		original->snapshot = row[3];
 	}
@@ -133,7 +138,7 @@ static bool add_original(char *const *row)
 	{
 		/* This standby would pass the horizons on as its own feedback, and so hold back VACUUM for good. */
 		data->xmin = data->catalog_xmin = InvalidTransactionId;
-		data->restart_lsn = restart_lsn;
+		data->restart_lsn = Min(end, restart_lsn);
 		namestrcpy(&data->plugin, PHYSICAL_COPY_MARK);
 	}
 	sample.lsn = Max(sample.lsn, Max(data->restart_lsn, data->confirmed_flush));
@@ -155,8 +160,9 @@ static void take_sample(const struct control *control)
 	sample.lsn = InvalidXLogRecPtr;
 	is_good = ask_primary(control, originals_query, &values);
 	for (int i = 0; is_good && i < list_length(values); i += ORIGINAL_COLUMNS)
-		is_good = add_original((char *[]){list_nth(values, i), list_nth(values, i + 1),
-										  list_nth(values, i + 2), list_nth(values, i + 3)});
+		is_good =
+			add_original((char *[]){list_nth(values, i), list_nth(values, i + 1), list_nth(values, i + 2),
+									list_nth(values, i + 3), list_nth(values, i + 4)});
 	sample.term = is_good ? control->term : 0;
 	MemoryContextSwitchTo(caller);
 }
@@ -268,6 +274,25 @@ static void fetch_wal(const struct control *control, XLogSegNo first)
 
 /* ---------------------------------------------------------------- the copies */
 
+static void unlock_database(int code, Datum argument)
+{
+	LockReleaseSession(DEFAULT_LOCKMETHOD);
+}
+
+/* The replay of DROP DATABASE fails if one of that database's slots is in use.  This process has no timer for the deadlock detector, so it polls. */
+static void lock_database(Oid database)
+{
+	static bool has_callback = false;
+	LOCKTAG tag;
+
+	if (!has_callback)
+		before_shmem_exit(unlock_database, (Datum) 0);
+	has_callback = true;
+	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, database, 0);
+	while (OidIsValid(database) && LockAcquire(&tag, AccessShareLock, true, true) == LOCKACQUIRE_NOT_AVAIL)
+		term_sleep(POLL_MS);
+}
+
 static void set_state(const ReplicationSlotPersistentData *data)
 {
 	SpinLockAcquire(&MyReplicationSlot->mutex);
@@ -294,16 +319,24 @@ static void save_copy(const Original *original)
 	ReplicationSlotRelease();
 }
 
-/* An ephemeral slot retains the files as they arrive, and does not survive an error or a crash.  Without a horizon, it cannot hold up replay. */
+/* An ephemeral slot retains the files as they arrive, and does not survive an error or a crash.  Without a horizon and a database, it cannot hold up replay. */
 static void create_copy(const struct control *control, const Original *original)
 {
 	ReplicationSlotPersistentData data = original->slot.data;
 
+	if (SlotIsLogical(&original->slot) && wal_level < WAL_LEVEL_LOGICAL)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("this node could not start again with a logical slot"),
+						errhint("Set \"wal_level\" to \"logical\" on this node, and restart it.")));
 	data.persistency = RS_EPHEMERAL;
 	data.catalog_xmin = InvalidTransactionId;
+	data.database = InvalidOid;
 	compat_create_slot(NameStr(data.name), RS_EPHEMERAL);
 	set_state(&data);
 	fetch_wal(control, data.restart_lsn / wal_segment_size);
+	data.database = original->slot.data.database;
+	lock_database(data.database);
+	set_state(&data);
 	if (SlotIsLogical(&original->slot))
 		fetch_mappings(control);
 	save_copy(original);
@@ -316,6 +349,8 @@ static bool should_advance(const ReplicationSlot *copy, const ReplicationSlot *o
 	const ReplicationSlotPersistentData *old = &copy->data;
 	const ReplicationSlotPersistentData *new = &original->data;
 
+	if (Max(old->restart_lsn, old->confirmed_flush) > GetXLogReplayRecPtr(NULL))
+		return true;
 	return new->restart_lsn >= old->restart_lsn &&new->confirmed_flush >= old->confirmed_flush &&
 		   (SlotIsPhysical(original) || TransactionIdFollowsOrEquals(new->catalog_xmin, old->catalog_xmin)) &&
 		   memcmp(new, old, sizeof(*new)) != 0;
@@ -339,6 +374,8 @@ static void update_copy(const struct control *control, const char *name)
 
 	if (copy != NULL && copy->active_pid != 0)
 		return;
+	if (copy != NULL)
+		lock_database(copy->data.database);
 	if (copy != NULL &&
 		(original == NULL || compat_slot_is_invalid(copy) || copy->data.restart_lsn == InvalidXLogRecPtr ||
 		 copy->data.database != original->slot.data.database ||
@@ -348,14 +385,19 @@ static void update_copy(const struct control *control, const char *name)
 		/* ReplicationSlotDrop() would refuse a copy. */
 		MyReplicationSlot->data.persistency = RS_EPHEMERAL;
 		ReplicationSlotRelease();
+		unlock_database(0, (Datum) 0);
 		copy = NULL;
 	}
 	if (copy == NULL && original != NULL)
 		create_copy(control, original);
-	else if (copy != NULL && should_advance(copy, &original->slot))
+	else if (copy != NULL)
 	{
+		/* This also keeps idle_replication_slot_timeout from invalidating the copy of a slot that is in use. */
 		compat_acquire_slot(name);
-		save_copy(original);
+		if (should_advance(copy, &original->slot))
+			save_copy(original);
+		else
+			ReplicationSlotRelease();
 	}
 }
 
@@ -416,6 +458,7 @@ static bool try_slot(void (*work)(const struct control *, const char *), const s
 		is_done = false;
 	}
 	PG_END_TRY();
+	unlock_database(0, (Datum) 0);
 	return is_done;
 }
 

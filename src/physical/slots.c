@@ -131,8 +131,22 @@ bool slots_differ(uint32 node_id, uint32 primary_id)
 	uint64 wanted;
 	uint64 digest;
 
-	return find_digest(primary_id, &wanted) && wanted != 0 && find_digest(node_id, &digest) &&
-		   digest != wanted;
+	return find_digest(primary_id, &wanted) && find_digest(node_id, &digest) && digest != wanted;
+}
+
+bool slots_are_being_created(void)
+{
+	bool is_found = false;
+
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+
+		is_found |= slot->in_use && slot->data.persistency == RS_EPHEMERAL && compat_slot_fails_over(slot);
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+	return is_found;
 }
 
 bool slots_are_fewer(const struct control *control, uint32 places)

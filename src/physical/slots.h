@@ -27,6 +27,8 @@ extern XLogRecPtr slots_oldest_lsn(void);
 extern bool slots_may_exist_on(uint32 node_id);
 /* U54: whether that node's usable shared slots are other than the primary's. */
 extern bool slots_differ(uint32 node_id, uint32 primary_id);
+/* Whether a failover slot is about to exist on this node. */
+extern bool slots_are_being_created(void);
 /* U54: whether one of the members at those places has more usable shared slots than this node. */
 extern bool slots_are_fewer(const struct control *control, uint32 places);
 

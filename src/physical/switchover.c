@@ -52,6 +52,9 @@ const char *switchover_find_obstacle(const struct control *control, uint32 live,
 	/* U50: in the election, the node fetches any WAL that it lacks. */
 	if (!switchover_primary_answers(control, live))
 		return cause == CAUSE_FORCE ? NULL : "The cluster has no primary, or the primary does not answer.";
+	/* U35: a primary that its standbys cannot reach then resigns, even in a pause. */
+	if (cause == CAUSE_FORCE && control_has_flag(control, place, REPORT_IS_CUT_OFF))
+		return NULL;
 	if (!control_has_flag(control, place, REPORT_IS_READY))
 		return "It has not caught up with the primary.";
 	if (cause != CAUSE_FORCE && cause != CAUSE_LEAVING && slots_differ(node_id, control->primary_id))
@@ -223,6 +226,15 @@ static enum job_state await_trial(const struct steward_facts *facts)
 	return board.start_problem[0] != '\0' ? JOB_FAILED : JOB_DONE;
 }
 
+/* U54: a new slot waits for the same transactions as a drain, and so tends to appear just at its end. */
+static bool has_all_slots(const struct steward_facts *facts)
+{
+	const struct control_transfer *transfer = &facts->control->transfer;
+
+	return transfer->cause == CAUSE_LEAVING ||
+		   (!slots_are_being_created() && !slots_differ(transfer->successor, facts->node_id));
+}
+
 enum job_state switchover_drain(const struct steward_facts *facts)
 {
 	const struct control *control = facts->control;
@@ -238,7 +250,7 @@ enum job_state switchover_drain(const struct steward_facts *facts)
 	else if (held_ms == 0 && drain_await_transactions(is_ready(facts)))
 		held_ms = facts->now_ms;
 	pg_atomic_write_u32(&paxos_shared->state.vitals.transfer_blocker, drain_blocker());
-	if (held_ms != 0 && !drain_has_work(limit_ms))
+	if (held_ms != 0 && !drain_has_work(limit_ms) && has_all_slots(facts))
 		return JOB_DONE;
 	if (held_ms != 0)
 		return facts->now_ms > held_ms + limit_ms ? JOB_FAILED : JOB_PENDING;

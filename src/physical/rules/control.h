@@ -207,7 +207,7 @@ void control_reconfigure(struct control *control, const struct paxos_config *con
 int control_place(const struct control *control, uint32_t node_id);
 /* Returns the set that has only that node's place, or an empty one. */
 uint32_t control_bit_of(const struct control *control, uint32_t node_id);
-/* U55, U56: whether a standby may end the term of a primary whose lease has run out. */
+/* U55, U56: whether a term may end because of a fault. */
 bool control_may_depose(const struct control *control);
 /* Whether that node's claim would succeed now. */
 bool control_can_win(const struct control *control, int place);

@@ -431,8 +431,9 @@ static bool should_resign(const struct turn *t)
 {
 	if (t->facts->is_stopping)
 		return true;
-	return !t->control->is_paused && ((could_others_stream(t) && has_had_its_chance(t)) ||
-									  (t->facts->is_unfit && others_have_majority(t, REPORT_IS_READY)));
+	return control_may_depose(t->control) &&
+		   ((could_others_stream(t) && has_had_its_chance(t)) ||
+			(t->facts->is_unfit && others_have_majority(t, REPORT_IS_READY)));
 }
 
 static bool is_transfer_requested(const struct turn *t)

@@ -155,6 +155,7 @@ typedef struct Member
 	bool is_checking; /* it has the tables, so its answer is worth waiting for */
 	bool is_blind;    /* it cannot read a proposal, as a witness or a delayed replica */
 	struct configuration_report report;
+	bool is_paused;
 } Member;
 
 /* A peer's text can be in any encoding, and may have been cut within a character. */
@@ -182,6 +183,7 @@ static bool copy_members(Member members[PAXOS_MAX_MEMBERS], int *n, uint64 asked
 							   can_read && (!paxoskv_physical || node->node_id == (uint32) paxoskv_node_id ||
 											(node->vitals & VITAL_STREAMS) != 0),
 							   (node->vitals & VITAL_DELAYS) != 0, node->details.configuration};
+		members[*n].is_paused = members[*n].is_blind && (node->vitals & VITAL_REPLAY_BLOCKED) != 0;
 		is_complete &= answers || !node->connected;
 	}
 	LWLockRelease(paxos_shared->status_lock);
@@ -262,6 +264,10 @@ static const char *find_objection(const Member *members, int n, uint64 proposal,
 			continue;
 		if (member->answers && member->report.checked > proposal && !member->is_blind)
 			refuse_concurrent_change();
+		if (must_check && member->is_paused)
+			return psprintf("It would end the pause of the delayed replica, node %u, which would then replay "
+							"what it is holding back",
+							member->node_id);
 		if (has_checked && member->report.refusal[0] != '\0')
 			return psprintf("On node %u, %s", member->node_id, member->report.refusal);
 		if (!has_checked && (member->node_id == (uint32) paxoskv_node_id || must_check))

@@ -35,8 +35,16 @@ $cluster->transfer(2);
 $cluster->wait_for('node 1 to stream', sub { $cluster->query(2, "SELECT count(*) FROM paxoskv.stat_physical WHERE state = 'streaming'") == 2 });
 is($cluster->query(4, 'SELECT n, pg_is_wal_replay_paused() FROM t'), '1|t', 'a switchover ends neither the delay nor a pause');
 
+set_delay(4, '1s');
+$cluster->comes_to_show(4, 'SELECT pg_get_wal_replay_pause_state()', 'paused', 'the pause takes effect when the delay has passed');
+set_delay(4, '1h');
+sleep 11;
+$cluster->comes_to_show(2, $verdict, '', '... and the cluster stays healthy');
+like(join('', PaxosKV::Ctl->new($cluster, 1 .. 3)->run(qw(-d postgres restart --all))), qr/^2.*would end the pause/s, '... but a restart is refused');
 my ($status, $out, $err) = PaxosKV::Ctl->new($cluster, 1 .. 3)->run(qw(-d postgres settings set work_mem 7MB));
 is($status, 0, 'a shared setting does not wait for it') or diag $err;
+$cluster->query(4, 'SELECT pg_wal_replay_resume()');
+$cluster->wait_for('the restart to be allowed', sub { $cluster->try(2, 'SELECT paxoskv.check_restart()')->{ok} });
 ($status, $out, $err) = PaxosKV::Ctl->new($cluster, 1 .. 3)->run(qw(-d postgres restart --all));
 is($status, 0, 'it takes part in a rolling restart') or diag $err;
 is($cluster->query(4, 'TABLE t'), 1, '... and serves its old data afterwards');

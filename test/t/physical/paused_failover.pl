@@ -7,6 +7,7 @@ use PaxosKV::Ctl;
 use PaxosKV::Moving qw(ask);
 use PaxosKV::Physical;
 use PaxosKV::Wire;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $cluster = PaxosKV::Physical->new(conf => "paxoskv.primary_timeout = '1s'\n");
@@ -39,6 +40,18 @@ ask($session, 'BEGIN; INSERT INTO t VALUES (2)');
 like(ctl(2, qw(transfer-primary --force 1)), qr/^0 \d+/, 'a forced transfer does not wait for an open transaction');
 like(ask($session, 'COMMIT'), qr/^(40001|ended)/, '... which fails');
 is($cluster->query($cluster->settle, 'TABLE t'), 1, '... and has no effect');
+
+# The postmaster hangs, so the standbys cannot reconnect, but the primary goes on renewing its lease.
+my @senders = split ' ', $cluster->query(1, 'SELECT pid FROM pg_stat_replication');
+my $postmaster = (split /\n/, slurp_file($cluster->node(1)->data_dir . '/postmaster.pid'))[0];
+$cluster->freeze(1, $postmaster);
+kill 'TERM', @senders;
+sleep 3;
+like(ctl(2, qw(transfer-primary --force 2)), qr/^0 \d+/, 'a forced transfer replaces a primary that its standbys cannot reach');
+$cluster->resume(1);
+$cluster->settle;
+$cluster->transfer(1);
+$cluster->settle;
 
 # The pause outlasts a restart of all nodes, after which none has ever seen a primary.
 $cluster->query(1, 'SELECT paxos_trim()');

@@ -5,6 +5,7 @@ use warnings;
 
 use PaxosKV::Ctl;
 use PaxosKV::Physical;
+use PaxosKV::Wire;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -98,7 +99,29 @@ if ($has_failover_slots)
 	set_on(1, "SET synchronized_standby_slots = 'db2'");
 	$cluster->query(1, 'INSERT INTO orders VALUES (3)');
 	like($cluster->query(1, "SELECT data FROM pg_logical_slot_get_changes('feed', NULL, NULL)"), qr/:3 /, 'synchronized_standby_slots stops no consumer');
-	$cluster->query(1, "SELECT pg_drop_replication_slot('feed')");
+	set_on(1, 'RESET synchronized_standby_slots');
+
+	my $consumer = PaxosKV::Wire->new($cluster->node(1), replication => 'database');
+	$consumer->send(PaxosKV::Wire::query('START_REPLICATION SLOT feed LOGICAL 0/0'));
+	$consumer->await('W');
+	$consumer->send(PaxosKV::Wire::message('d', pack 'a Q>4 x', 'r', (5 << 32) x 3, 0));
+	$cluster->comes_to_show(1, "SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = 'feed'", '5/0', 'a consumer confirms a position in the future');
+	sleep 1;
+	undef $consumer;
+	$cluster->wait_for('the slot to be free', sub { $cluster->try(1, "SELECT pg_drop_replication_slot('feed')")->{ok} });
+	$cluster->transfer(2);
+	is($cluster->query(2, $slots), 'archive', '... and its slot stays dropped through a switchover that follows at once');
+
+	$cluster->settle;
+	my ($writer, $creator) = map { $cluster->client(2) } 1, 2;
+	$writer->send('BEGIN; INSERT INTO t VALUES (0); SELECT pg_sleep(2); COMMIT');
+	$cluster->wait_for_sessions(2, "wait_event = 'PgSleep'", 1);
+	$creator->send("SELECT pg_create_logical_replication_slot('late', 'test_decoding', failover => true)");
+	$cluster->wait_for_sessions(2, "wait_event = 'transactionid'", 1);
+	$cluster->transfer(1);
+	is($cluster->query(1, $slots), 'archive late', 'a slot whose creation ends during a switchover survives that');
+	$cluster->settle;
+	$cluster->query(1, "SELECT pg_drop_replication_slot('late')");
 }
 
 # ---------------------------------------------------------------- ending

@@ -340,7 +340,9 @@ static enum exit_status restart(struct setup *setup)
 	}
 	else if (is_last_due)
 	{
-		restart_node(setup, last, started_at, is_physical);
+		restart_node(setup, last, started_at,
+					 is_physical && ask_nodes(setup, "SELECT is_pending FROM nodes WHERE node_id = $1::int",
+											  last)[0] == 't');
 		restart_each(setup, "is_pending");
 	}
 	unlock(setup);
