@@ -182,7 +182,7 @@ static bool copy_members(Member members[PAXOS_MAX_MEMBERS], int *n, uint64 asked
 		members[*n] = (Member){node->node_id, answers && node->details.configuration.port != 0,
 							   can_read && (!paxoskv_physical || node->node_id == (uint32) paxoskv_node_id ||
 											(node->vitals & VITAL_STREAMS) != 0),
-							   (node->vitals & VITAL_DELAYS) != 0, node->details.configuration};
+							   (node->vitals & VITAL_DELAYS) != 0, .report = node->details.configuration};
 		members[*n].is_paused = members[*n].is_blind && (node->vitals & VITAL_REPLAY_BLOCKED) != 0;
 		is_complete &= answers || !node->connected;
 	}

@@ -80,7 +80,8 @@ is($_->ask(query('INSERT INTO t VALUES (1) RETURNING current_setting($$work_mem$
 	$writer->ask(query('BEGIN READ WRITE; INSERT INTO t VALUES (2)'));
 	my $run = PaxosKV::Ctl->new($cluster, @all)->start(qw(-d postgres restart --all));
 	sleep 2;
-	is($writer->ask(query('COMMIT'))->{state}, '00000', 'a restart waits for a transaction that has written');
+	is(PaxosKV::Wire->new($cluster->node($avoided), user => 'app')->login->{state}, '00000', 'a restart waits for a transaction that has written');
+	is($writer->ask(query('COMMIT'))->{state}, '00000', '... which commits');
 	$cluster->wait_for('the drain', sub { PaxosKV::Wire->new($cluster->node($other), user => 'app')->login->{message} =~ /about to restart/ });
 	is($reader->ask(query('TABLE t; COMMIT'))->{state}, '00000', '... and a node for the transactions that it relays');
 	like($_->await->{first_error}, qr/^57P01 No transaction was interrupted/, '... whose sessions then end') for $reader, $idle;

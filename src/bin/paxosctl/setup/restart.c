@@ -145,18 +145,20 @@ static void await_return(struct setup *setup, const char *id, const char *starte
 /* A node gives the transactions that it relays only a short time.  A long one would fail, as it would make a switchover fail. */
 static void await_writers(struct setup *setup, const char *id)
 {
-	static const char writer[] = "SELECT pid, coalesce($1::timestamptz, now()) FROM pg_stat_activity"
-								 " WHERE backend_type = 'client backend' AND backend_xid IS NOT NULL"
-								 " AND xact_start < coalesce($1::timestamptz, now()) ORDER BY xact_start";
-	const char *since = NULL;
+	static const char writer[] =
+		"SELECT min(pid), min(since) FROM coalesce(nullif($1, '')::timestamptz, now()) AS since"
+		" LEFT JOIN pg_stat_activity ON backend_type = 'client backend' AND backend_xid IS NOT NULL"
+		" AND xact_start < since";
+	const char *since = "";
 
 	for (int64_t until = now_ms() + OTHERS_MS;; setup_pause())
 	{
 		struct connection *primary = shared_try_writable(setup);
-		const PGresult *row = primary != NULL ? sql_try(primary, writer, since) : NULL;
+		const PGresult *row = primary != NULL ? sql_rows(primary, writer, since) : NULL;
 
 		connection_pin(&setup->local, -1);
-		if (PQntuples(row) == 0)
+		/* Without a primary at hand, await_turn() decides whether to go on. */
+		if (row == NULL || PQgetisnull(row, 0, 0))
 			return;
 		since = PQgetvalue(row, 0, 1);
 		if (now_ms() >= until)

@@ -5,7 +5,7 @@
  * command resumes it.  From the top down, a file calls only those below it:
  *
  *	 init.c, join.c, application.c	the commands,
- *	 renew.c, leave.c				likewise
+ *	 renew.c, leave.c, upgrade.c	likewise
  *	 restart.c, shared.c			the commands for all nodes at once: restarts, and the shared configuration
  *	 standby.c						joining in physical mode
  *	 dependencies.c					what a joining machine lacks
