@@ -391,12 +391,14 @@ static inline bool compat_in_transaction_block(void)
 #define compat_tokenize_auth_file(path, file, lines) tokenize_auth_file(path, file, lines, DEBUG3, 0)
 #define compat_free_auth_file(file) free_auth_file(file, 0)
 #define compat_ident_role(line) ((line)->pg_user)
+#define compat_ident_system_user(line) ((line)->system_user->string)
 #define COMPAT_RULES_HAVE_PATTERNS true
 #else
 #define compat_open_auth_file(path) AllocateFile(path, "r")
 #define compat_tokenize_auth_file(path, file, lines) ((void) tokenize_auth_file(path, file, lines, DEBUG3))
 #define compat_free_auth_file(file) ((void) FreeFile(file))
 #define compat_ident_role(line) (&(AuthToken){(line)->pg_role, .quoted = true})
+#define compat_ident_system_user(line) ((line)->ident_user)
 #define COMPAT_RULES_HAVE_PATTERNS false
 #endif
 

@@ -39,6 +39,11 @@ bool strings_are_equal(const List *a, const List *b)
 	return are_equal;
 }
 
+bool documents_are_equal(const Document *a, const Document *b)
+{
+	return strings_are_equal(a->settings, b->settings) && strings_are_equal(a->rules, b->rules);
+}
+
 char *setting_name(const char *setting)
 {
 	return pnstrdup(setting, strcspn(setting, "="));

@@ -49,6 +49,8 @@ extern uint64 documents_last_number(void);
 extern char *document_cluster_id(void);
 
 extern bool strings_are_equal(const List *a, const List *b);
+/* Compares only the settings and the rules. */
+extern bool documents_are_equal(const Document *a, const Document *b);
 extern char *setting_name(const char *setting);
 /* Returns the settings that "before" does not have with the same value. */
 extern List *settings_changed(const List *settings, const List *before);

@@ -12,6 +12,7 @@
 
 #include "common/file_perm.h"
 #include "common/string.h"
+#include "fmgr.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "nodes/value.h"
@@ -310,11 +311,18 @@ void files_check(const Document *document, bool is_thorough)
 		check_writable(ConfigFileName);
 	if (is_thorough || !strings_are_equal(installed->settings, document->settings) || !is_included())
 		rejected = trial_check_settings(document->settings, TRIAL_CHANGE);
-	foreach (cell, settings_changed(document->settings, installed->settings))
-		if (is_thorough && list_member(rejected, makeString(setting_name(lfirst(cell)))))
+	foreach (cell, is_thorough ? settings_changed(document->settings, installed->settings) : NIL)
+	{
+		const char *value = strchr(lfirst(cell), '=') + 1;
+
+		/* A server starts without this library, so the trial does not load it. */
+		if (strcmp(setting_name(lfirst(cell)), "archive_library") == 0 && value[0] != '\0')
+			load_file(value, false);
+		if (list_member(rejected, makeString(setting_name(lfirst(cell)))))
 			ereport(ERROR,
 					(errmsg("parameter \"%s\" is unknown to its library, or has an invalid value" FORCEABLE,
 							setting_name(lfirst(cell)))));
+	}
 	check_rules(document, installed, is_thorough);
 }
 

@@ -96,9 +96,17 @@ static void check_setting(const char *item)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("parameter \"%s\" cannot be shared", name),
 				 errdetail("It describes one server, or a wrong value could cut off all nodes at once."),
 				 errhint("Set it on each node, one at a time, with ALTER SYSTEM or in postgresql.conf.")));
-	if (setting != NULL)
-		(void) set_config_option(name, strchr(item, '=') + 1, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET,
-								 false, ERROR, false);
+}
+
+/* With PGC_S_TEST, a value may name an object that only other databases have. */
+static void check_values(const List *settings)
+{
+	ListCell *cell;
+
+	foreach (cell, settings)
+		if (setting_find(setting_name(lfirst(cell))) != NULL)
+			(void) set_config_option(setting_name(lfirst(cell)), strchr(lfirst(cell), '=') + 1,
+									 PGC_POSTMASTER, PGC_S_TEST, GUC_ACTION_SET, false, ERROR, false);
 }
 
 /* A backslash at the end would swallow the mark, and a blank line could not carry it. */
@@ -130,6 +138,8 @@ static List *list_argument(FunctionCallInfo fcinfo, int position, const char *na
 		if (strpbrk(item, "\r\n") != NULL)
 			ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 							errmsg("%s must not contain line breaks", name)));
+		if (strncmp(item, "map\t", strlen(SHARED_MAP_PREFIX)) == 0)
+			memcpy(item, SHARED_MAP_PREFIX, strlen(SHARED_MAP_PREFIX));
 		check(item);
 		items = lappend(items, item);
 	}
@@ -340,18 +350,25 @@ static void propose(const Document *document, const List *changed)
 				 : 0));
 }
 
-static void commit(const char *text, uint64 version)
+/* The first change also records the state before it as a version, so that it can be undone like any other. */
+static uint64 commit(const Document *document, const Document *latest)
 {
+	bool is_first = latest->version == 0;
+	uint64 version = document->version + is_first;
+	Document start = {
+		.role = document->role, .client = "", .settings = latest->settings, .rules = latest->rules};
 	struct operation operations[] = {
-		policy_operation(OPERATION_PUT, document_key(version), text),
+		policy_operation(OPERATION_PUT, document_key(version), document_encode(document)),
 		policy_operation(OPERATION_DELETE, PROPOSAL_KEY, NULL),
-		policy_operation(OPERATION_DELETE, document_key(version - Min(version, VERSIONS_KEPT)), NULL)};
+		policy_operation(OPERATION_DELETE, document_key(version - Min(version, VERSIONS_KEPT)), NULL),
+		policy_operation(OPERATION_PUT, document_key(version - 1), document_encode(&start))};
 	Member members[PAXOS_MAX_MEMBERS];
 
-	operations[0].precondition = PRECONDITION_ABSENT;
-	if (!command_submit(operations, lengthof(operations), NULL, 0).succeeded)
+	operations[0].precondition = operations[3].precondition = PRECONDITION_ABSENT;
+	if (!command_submit(operations, is_first ? 4 : 3, NULL, 0).succeeded)
 		refuse_concurrent_change();
 	(void) await_members(members, 0, version, false);
+	return version;
 }
 
 /* Until a cluster has a version, this node's files stand in for one.  They may be from before a restore or a major upgrade. */
@@ -373,8 +390,7 @@ static bool is_in_effect(const Document *document, const Document *latest)
 {
 	Member members[PAXOS_MAX_MEMBERS];
 
-	if (latest->version == 0 || !strings_are_equal(latest->settings, document->settings) ||
-		!strings_are_equal(latest->rules, document->rules))
+	if (latest->version == 0 || !documents_are_equal(latest, document))
 		return false;
 	for (int n = ask_members(members); n > 0; n--)
 		if (members[n - 1].answers && members[n - 1].report.problem[0] != '\0')
@@ -390,6 +406,7 @@ Datum paxoskv_configure(PG_FUNCTION_ARGS)
 						 .is_forced = PG_NARGS() > 3 && !PG_ARGISNULL(3) && PG_GETARG_BOOL(3)};
 	const Document *latest;
 	const List *rules;
+	const List *changed;
 
 	require_superuser("change the shared configuration");
 	client_check_may_write("paxoskv.configure()");
@@ -408,10 +425,11 @@ Datum paxoskv_configure(PG_FUNCTION_ARGS)
 		refuse_concurrent_change();
 	if (is_in_effect(&document, latest))
 		PG_RETURN_INT64((int64) latest->version);
-	propose(&document, settings_changed(document.settings, latest->settings));
+	changed = settings_changed(document.settings, latest->settings);
+	check_values(changed);
+	propose(&document, changed);
 	document.is_forced = false;
-	commit(document_encode(&document), document.version);
-	PG_RETURN_INT64((int64) document.version);
+	PG_RETURN_INT64((int64) commit(&document, latest));
 }
 
 /* A server that fails to start stays down, so this precedes the first order. */

@@ -8,6 +8,7 @@
 
 #include <netdb.h>
 #include <pwd.h>
+#include <unistd.h>
 
 #include "access/heapam.h"
 #include "access/htup_details.h"
@@ -43,6 +44,7 @@ typedef struct Login
 	const char *role;
 	const char *database;
 	const struct sockaddr_storage *address; /* NULL for a Unix-domain socket */
+	const char *system_user;                /* NULL if it is unknown */
 	bool needs_tls;
 	bool uses_tls;
 } Login;
@@ -71,6 +73,12 @@ static bool is_member(const Login *login, const char *group)
 	return is_member_of_role_nosuper(get_role_oid(login->role, true), get_role_oid(group, true));
 }
 
+static bool match_pattern(const char *pattern, const char *name)
+{
+	return RE_compile_and_execute(cstring_to_text(pattern), (char *) name, (int) strlen(name), REG_ADVANCED,
+								  C_COLLATION_OID, 0, NULL);
+}
+
 static bool match_token(const AuthToken *token, const Login *login, bool is_database)
 {
 	const char *name = is_database ? login->database : login->role;
@@ -78,8 +86,7 @@ static bool match_token(const AuthToken *token, const Login *login, bool is_data
 	if (is_keyword(token, "all"))
 		return true;
 	if (COMPAT_RULES_HAVE_PATTERNS && token->string[0] == '/')
-		return RE_compile_and_execute(cstring_to_text(token->string + 1), (char *) name, (int) strlen(name),
-									  REG_ADVANCED, C_COLLATION_OID, 0, NULL);
+		return match_pattern(token->string + 1, name);
 	if (!is_database && !token->quoted && token->string[0] == '+')
 		return is_member(login, token->string + 1);
 	if (is_database && is_keyword(token, "sameuser"))
@@ -152,16 +159,20 @@ static bool match_client(const HbaLine *rule, const Login *login)
 /* ---------------------------------------------------------------- one login */
 
 /* A line's role may be made from the client's name. */
-static bool has_mapping(const List *maps, const char *map, const Login *login)
+static bool has_mapping(const List *maps, const HbaLine *rule, const Login *login)
 {
+	const char *user = rule->auth_method == uaPeer ? login->system_user : NULL;
 	ListCell *cell;
 
 	foreach (cell, maps)
 	{
 		const IdentLine *line = lfirst(cell);
 		const AuthToken *role = compat_ident_role(line);
+		const char *mapped = compat_ident_system_user(line);
 
-		if (strcmp(line->usermap, map) == 0 &&
+		if (strcmp(line->usermap, rule->usermap) == 0 &&
+			(user == NULL ||
+			 (mapped[0] == '/' ? match_pattern(mapped + 1, user) : strcmp(mapped, user) == 0)) &&
 			(strstr(role->string, "\\1") != NULL || match_token(role, login, false)))
 			return true;
 	}
@@ -184,7 +195,7 @@ static bool may_admit(const HbaLine *rule, const List *maps, const Login *login)
 	if (rule->auth_method == uaTrust || has_only_password)
 		return rule->auth_method == uaTrust;
 	if (rule->usermap != NULL && rule->usermap[0] != '\0')
-		return has_mapping(maps, rule->usermap, login);
+		return has_mapping(maps, rule, login);
 	return rule->auth_method != uaPeer || getpwnam(login->role) != NULL;
 }
 
@@ -273,7 +284,14 @@ static char *describe_rule(const char *line)
 	return pnstrdup(line, length);
 }
 
-/* Only a new rule counts.  A node's own rule may precede it on purpose, and one with the same method does what it was meant to. */
+/* Compares the options as text, so that it needs no list of them. */
+static bool authenticate_alike(const HbaLine *a, const HbaLine *b)
+{
+	return a->auth_method == b->auth_method &&
+		   strcmp(a->rawline + strcspn(a->rawline, "="), b->rawline + strcspn(b->rawline, "=")) == 0;
+}
+
+/* Only a new rule counts.  A node's own rule may precede it on purpose, and one that authenticates alike does what it was meant to. */
 static void check_effect(const Change *change, const HbaLine *rule)
 {
 	ListCell *cell;
@@ -281,13 +299,16 @@ static void check_effect(const Change *change, const HbaLine *rule)
 	foreach (cell, change->before.rules)
 		if (strcmp(((HbaLine *) lfirst(cell))->rawline, rule->rawline) == 0)
 			return;
+	if (rule->conntype == ctHostSSL && !EnableSSL)
+		ereport(ERROR, (errmsg("the rule \"%s\" would have no effect, because ssl is off" FORCEABLE,
+							   describe_rule(rule->rawline))));
 	for (cell = list_head(change->after.rules); lfirst(cell) != rule; cell = lnext(change->after.rules, cell))
 	{
 		const HbaLine *earlier = lfirst(cell);
 
 		if (!covers(earlier, rule))
 			continue;
-		if (strstr(earlier->rawline, SHARED_RULE_MARK) != NULL && earlier->auth_method != rule->auth_method)
+		if (strstr(earlier->rawline, SHARED_RULE_MARK) != NULL && !authenticate_alike(earlier, rule))
 			ereport(
 				ERROR,
 				(errmsg(
@@ -360,6 +381,9 @@ static List *parse_file(const char *path, bool has_maps, const char **error)
 					  : has_maps            ? (void *) parse_ident_line(line, DEBUG3)
 											: parse_hba_line(line, DEBUG3);
 
+		/* After a colon, the message may quote a part of a password. */
+		if (entry == NULL && line->err_msg != NULL && strchr(line->raw_line, '=') != NULL)
+			line->err_msg = pnstrdup(line->err_msg, strcspn(line->err_msg, ":"));
 		if (entry != NULL)
 			parsed = lappend(parsed, entry);
 		else if (*error == NULL)
@@ -417,6 +441,8 @@ void lockout_check_rules(const char *rules_path, const char *maps_path, const Do
 	bool relay_needs_tls = paxoskv_settings_require_tls();
 	MembersView *members = palloc(sizeof(MembersView));
 	const List *databases = list_relayed_databases();
+	const struct passwd *owner = getpwuid(geteuid());
+	const char *system_user = owner != NULL ? pstrdup(owner->pw_name) : NULL;
 	ListCell *cell;
 
 	client_copy_members(members);
@@ -433,8 +459,11 @@ void lockout_check_rules(const char *rules_path, const char *maps_path, const Do
 	}
 	check_other_shards(&change);
 	check_from(&change, (Login){document->role, .database = paxoskv_database}, document->client);
+	/* Under sudo, paxosctl logs in as the server's user.  With --dbname, it needs no other database than this one. */
 	check_from(&change,
-			   (Login){GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false), .database = paxoskv_database}, "");
+			   (Login){GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false), paxoskv_database,
+					   .system_user = system_user},
+			   "");
 	foreach (cell, change.after.rules)
 		check_effect(&change, lfirst(cell));
 }

@@ -23,6 +23,7 @@
 #include "utils/varlena.h"
 
 #include "base/shared_files.h"
+#include "libs/transport/secret.h"
 #include "pg_compat.h"
 #include "store/configuration/document.h"
 #include "store/configuration/trial.h"
@@ -126,11 +127,27 @@ static List *list_settings(const List *shared)
 	return settings;
 }
 
+static long count_rows(const char *from)
+{
+	long n;
+
+	SPI_connect();
+	if (SPI_execute(psprintf("SELECT FROM pg_catalog.%s", from), true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not read %s", from);
+	n = (long) SPI_processed;
+	SPI_finish();
+	return n;
+}
+
 const char *trial_find_override(const List *shared, const char *name)
 {
 	const struct config_generic *setting = setting_find(name);
 
-	if (setting != NULL && setting->source == PGC_S_GLOBAL)
+	/* This process may have the setting from a source that hides that one. */
+	if (count_rows(
+			psprintf("pg_db_role_setting, pg_catalog.unnest(setconfig) AS item WHERE setrole = 0"
+					 " AND setdatabase = 0 AND pg_catalog.split_part(pg_catalog.lower(item), '=', 1) = %s",
+					 quote_literal_cstr(name))) > 0)
 		return "ALTER ROLE ALL";
 	if (strcmp(value_of(list_settings(shared), name, ""), value_of(shared, name, "")) == 0)
 		return NULL;
@@ -156,14 +173,24 @@ static void remove_directory(void)
 		(void) rmtree(DIRECTORY, true);
 }
 
+/* The links serve every relative path, except one that begins by leaving the data directory. */
+static const char *anchor_path(const char *value)
+{
+	const char *parent = strstr(value, "../");
+
+	return parent != NULL && parent < value + strspn(value, "./") ? psprintf("%s/%s", DataDir, value) : value;
+}
+
+/* It gets the data directory's mode, which the postmaster checks. */
 static void make_directory(const List *settings)
 {
 	StringInfo text = makeStringInfo();
 	DIR *data = AllocateDir(".");
+	struct stat status;
 	ListCell *cell;
 
 	remove_directory();
-	if (MakePGDirectory(DIRECTORY) != 0)
+	if (MakePGDirectory(DIRECTORY) != 0 || stat(".", &status) != 0 || chmod(DIRECTORY, status.st_mode) != 0)
 		ereport(ERROR,
 				(errcode_for_file_access(), errmsg("could not create directory \"%s\": %m", DIRECTORY)));
 	foreach (cell, settings)
@@ -171,7 +198,8 @@ static void make_directory(const List *settings)
 		const char *name = setting_name(lfirst(cell));
 
 		if (pg_strcasecmp(name, "data_directory") != 0 && pg_strcasecmp(name, "config_file") != 0)
-			appendStringInfoString(text, files_format_setting(name, strchr(lfirst(cell), '=') + 1));
+			appendStringInfoString(text,
+								   files_format_setting(name, anchor_path(strchr(lfirst(cell), '=') + 1)));
 	}
 	files_write(DIRECTORY "/postgresql.conf", text->data);
 	files_write(DIRECTORY "/" PG_AUTOCONF_FILENAME, "");
@@ -238,13 +266,6 @@ static void check_memory(const List *settings, long megabytes)
 							   megabytes, available, needs_huge_pages ? " of huge pages" : "")));
 }
 
-static long count_rows(const char *from)
-{
-	if (SPI_execute(psprintf("SELECT FROM pg_catalog.%s", from), true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not read %s", from);
-	return (long) SPI_processed;
-}
-
 static void check_minimum(const List *settings, const char *name, const char *otherwise, long needed)
 {
 	int value;
@@ -261,7 +282,6 @@ static void check_existing_objects(const List *settings)
 
 	if (GetConfigOption(origins, true, false) == NULL)
 		origins = "max_replication_slots";
-	SPI_connect();
 	if (!paxoskv_physical)
 	{
 		check_minimum(settings, "max_replication_slots", "10", count_rows("pg_replication_slots"));
@@ -276,7 +296,6 @@ static void check_existing_objects(const List *settings)
 		count_rows("pg_replication_slots WHERE plugin IS NOT NULL") > 0)
 		ereport(ERROR,
 				(errmsg("the server needs wal_level to be \"logical\", because it has a logical slot")));
-	SPI_finish();
 }
 
 static void check_log_directory(const List *settings)
@@ -367,6 +386,36 @@ static void check_same_sockets(const List *settings)
 	}
 }
 
+static int ask_passphrase(char *buffer, int size)
+{
+	return paxoskv_settings_passphrase_command()[0] != '\0'
+			   ? paxoskv_settings_run_passphrase_command(buffer, size)
+			   : 0;
+}
+
+/* Without these files, the server would start, but its consensus worker would stay dormant. */
+static void check_credentials(void)
+{
+	uint8 secret[TRANSPORT_SECRET_MAX + 1];
+	char error[TLS_ERROR_MAX];
+	struct tls_options tls;
+	struct tls_context *context;
+	uint32 length;
+	const char *trouble =
+		paxoskv_secret_file[0] != '\0' ? secret_read(paxoskv_secret_file, secret, &length) : NULL;
+
+	explicit_bzero(secret, sizeof(secret));
+	if (trouble != NULL)
+		ereport(ERROR, (errmsg("paxoskv.secret_file cannot be used: %s", trouble)));
+	paxoskv_settings_tls(&tls);
+	tls.passphrase = ask_passphrase;
+	if (tls.mode == TLS_OFF)
+		return;
+	if ((context = tls_context_new(&tls, error)) == NULL)
+		ereport(ERROR, (errmsg("the TLS certificate cannot be used: %s", error)));
+	tls_context_free(context);
+}
+
 static bool has_override(const List *settings, const List *shared)
 {
 	ListCell *cell;
@@ -390,7 +439,10 @@ static List *try_directory(const List *settings, Trial trial)
 	check_existing_objects(settings);
 	check_log_directory(settings);
 	check_login_time(settings);
-	return list_concat(rejected, begin_session(settings));
+	rejected = list_concat(rejected, begin_session(settings));
+	if (trial == TRIAL_RESTART)
+		check_credentials();
+	return rejected;
 }
 
 List *trial_check_settings(const List *shared, Trial trial)

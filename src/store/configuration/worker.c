@@ -29,7 +29,8 @@ typedef struct Job
 	bool has_caught_up;
 	Document *latest;
 	Document *proposal;
-	List *changed; /* the settings that the proposal would change */
+	List *changed;   /* the settings that the proposal would change */
+	bool is_restore; /* the proposal equals an earlier version than the latest */
 	bool needs_reload;
 } Job;
 
@@ -50,6 +51,8 @@ static void read_documents(void *argument)
 	{
 		Document *earlier = lfirst(cell);
 
+		job->is_restore |= job->proposal != NULL && earlier != llast(versions) &&
+						   documents_are_equal(earlier, job->proposal);
 		if (earlier->version != restore.version || job->latest->version > restore.replaces)
 			continue;
 		earlier->version = restore.replaces;
@@ -77,9 +80,15 @@ static void check_restart(void *argument)
 static void check_change(void *argument)
 {
 	Job *job = argument;
+	const Document *installed = files_read();
 	ListCell *cell;
 
-	job->changed = settings_changed(job->proposal->settings, files_read()->settings);
+	/* CF8: any other change is made from the version that has been undone, and would bring that back. */
+	if (installed->is_provisional && !job->is_restore && !job->proposal->is_forced &&
+		!documents_are_equal(installed, job->proposal))
+		ereport(ERROR, (errmsg("a restore has not been recorded yet, so first repeat \"paxosctl "
+							   "config-restore\"" FORCEABLE)));
+	job->changed = settings_changed(job->proposal->settings, installed->settings);
 	foreach (cell, job->changed)
 		if (trial_find_override(job->proposal->settings, setting_name(lfirst(cell))) != NULL)
 			configuration_add_name(job->board.ineffective, setting_name(lfirst(cell)));

@@ -58,7 +58,7 @@ subtest 'what is refused' => sub {
 };
 
 subtest 'settings and restarts' => sub {
-	like($cluster->ctl(3, 'settings', 'set', 'lock_timeout', '1min'), qr/^0 [^\n]*version 1\.\n\z/, 'a change does not wait for the witness');
+	like($cluster->ctl(3, 'settings', 'set', 'lock_timeout', '1min'), qr/^0 [^\n]*version 2\.\n\z/, 'a change does not wait for the witness');
 	like($cluster->ctl(3, 'settings'), qr/^0 .*lock_timeout/s, "... which shows the cluster's settings");
 	$cluster->ctl(1, 'settings', 'set', 'max_files_per_process', 500);
 	my $started = on(3, 'SELECT pg_postmaster_start_time()');

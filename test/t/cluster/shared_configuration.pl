@@ -23,10 +23,10 @@ sub reload { return $cluster->query($_[0], 'SELECT pg_reload_conf()'); }
 
 subtest 'settings' => sub {
 	my $text = q{it's a \\ "b", {c} = #d};
-	like(ctl(qw(settings set Work_Mem 9MB log_min_duration_statement=-1 app.motto), $text), qr/^0 .* version 1\.\n$/, 'one command sets several');
+	like(ctl(qw(settings set Work_Mem 9MB log_min_duration_statement=-1 app.motto), $text), qr/^0 .* version 2\.\n$/, 'one command sets several');
 	is(everywhere('SHOW work_mem'), '9MB 9MB 9MB', '... on all nodes, by the time that it returns');
 	is($cluster->query(3, 'SHOW app.motto'), $text, '... and a value stays text');
-	like(ctl(qw(settings set work_mem 9MB)), qr/^0 .* version 1\./, 'repeating it makes no new version');
+	like(ctl(qw(settings set work_mem 9MB)), qr/^0 .* version 2\./, 'repeating it makes no new version');
 
 	$cluster->query(3, "ALTER SYSTEM SET work_mem = '2MB'");
 	reload(3);
@@ -39,8 +39,10 @@ subtest 'settings' => sub {
 	is(everywhere('SHOW work_mem'), '4MB 4MB 4MB', '... restores the nodes\' own values');
 	like(ctl(qw(settings reset work_mem)), qr/^2 .*not a shared setting/, '... once');
 
-	like(ctl(qw(-At config-history)), qr/^2\|.*\|$superuser\|-work_mem=9MB; \+work_mem=10MB$/m, 'the history shows each change');
-	like(ctl(qw(config-restore 2)), qr/^0 .* version 4\./, 'an earlier version can be restored');
+	like(ctl(qw(-At config-history)), qr/^3\|.*\|$superuser\|-work_mem=9MB; \+work_mem=10MB$/m, 'the history shows each change');
+	like(ctl(qw(config-restore 1)), qr/^0 /, 'the state before the first change can be restored');
+	is(ctl(qw(-At settings)), '0 ', '... which has no settings');
+	like(ctl(qw(config-restore 3)), qr/^0 .* version 6\./, 'an earlier version can be restored');
 	is(everywhere('SHOW work_mem'), '10MB 10MB 10MB', '... on all nodes');
 };
 
@@ -73,6 +75,8 @@ subtest 'refusals' => sub {
 		[ [ qw(rules add), 'local all all scram-sha-256' ], qr/would lock out role/ ],
 		[ [ qw(rules add), 'local samerole,sameuser,postgres all peer map=absent' ], qr/would lock out role/ ],
 		[ [ qw(rules add), 'map incomplete line' ], qr/invalid rule: missing entry/ ],
+		[ [ qw(rules add), 'hostssl all all 10.0.0.0/8 trust' ], qr/no effect, because ssl is off/ ],
+		[ [ qw(rules add), 'host all all 10.0.0.0/8 ldap ldapbindpasswd=top s3cret' ], qr/invalid rule(?!.*s3cret)/s ],
 		[ [ qw(rules remove 5) ], qr/no such shared rule/ ],
 		[ [qw(config-restore 99)], qr/no version 99/ ])
 	{
@@ -92,6 +96,11 @@ subtest 'overrides' => sub {
 	$alter->('RESET temp_buffers');
 	$cluster->query($_, 'ALTER ROLE ALL SET geqo_effort = 3') for $cluster->ids;
 	like(ctl(qw(settings set geqo_effort 4)), qr/^2 .*no effect.*ALTER ROLE ALL/s, 'a default of all roles is an override too');
+	$cluster->query($_, 'ALTER ROLE CURRENT_USER SET geqo_effort = 2') for $cluster->ids;
+	like(ctl(qw(settings set geqo_effort 4)), qr/^2 .*no effect.*ALTER ROLE ALL/s, "... even if the superuser's own hides it");
+	like(ctl(qw(settings set default_text_search_config public.elsewhere)), qr/^0 /, 'a value can name an object of another database');
+	like(ctl(qw(settings set app.unrelated on)), qr/^0 /, '... and prevents no other change');
+	ctl(qw(settings reset default_text_search_config));
 
 	my $libraries = $cluster->query(1, 'SHOW shared_preload_libraries');
 	$alter->("SET shared_preload_libraries = $libraries");
@@ -159,7 +168,11 @@ subtest 'rules' => sub {
 	is($status . $admits->(), '0nnn', '... whatever its line ends');
 	like(join(' ', $ctl->run_with("\xFF\xFE#\0\n\0", qw(rules set -))), qr/^2 .*UTF-16/s, '... but not in UTF-16');
 	like(ctl(qw(rules add), 'local postgres guest trust'), qr/^2 .*"local postgres guest trust" would have no effect.*"local all guest/s, 'a rule that an earlier one hides is refused');
-	like(join(' ', $ctl->run_with("host all all 10.0.0.0/8 reject\nhostssl shop app 10.1.0.0/16 trust\n", qw(rules set -))), qr/^2 .*no effect/s, '... also within a network');
+	like(join(' ', $ctl->run_with("host all all 10.0.0.0/8 reject\nhostnossl shop app 10.1.0.0/16 trust\n", qw(rules set -))), qr/^2 .*no effect/s, '... also within a network');
+	like(join(' ', $ctl->run_with("local all guest peer\nlocal postgres guest peer map=other\n", qw(rules set -))), qr/^2 .*no effect/s, '... or with other options');
+	my $admins = "local all $superuser peer map=admins\nmap\tadmins\tsomeone\t$superuser\n";
+	like(join(' ', $ctl->run_with($admins, qw(rules set -))), qr/^2 .*would lock out role "$superuser"/s, "a user map must admit the server's user");
+	like(join(' ', $ctl->run_with("${admins}map admins /^$superuser\$ $superuser\n", qw(rules set -))), qr/^0 /, '... which a pattern can');
 	like(join(' ', $ctl->run_with("host all all 10.0.0.0/16 reject\nhost all all 10.0.0.0/8 trust\nhost replication all 10.0.0.0/16 trust\n", qw(rules set -))), qr/^0 /,
 		'... but not one that is hidden only in part');
 
@@ -169,6 +182,8 @@ subtest 'rules' => sub {
 	like(ctl(qw(-At rules)), qr/map=visitors\n5\|map visitors $superuser guest\n\z/, '... and listed');
 	like(ctl(qw(rules remove 5)), qr/^0 /, '... and can be removed');
 	is($admits->(), 'nyn', "... which leaves the node's own line");
+	$ctl->run_with("local all guest peer map=visitors\n", qw(rules set -)) for 1, 2;
+	is($admits->(), 'yyy', 'setting the same rules twice keeps their map');
 
 	like(ctl(qw(rules add), 'local all all peer', 1), qr/^0 /, 'a stricter method is no lockout if it can admit the administrator');
 	like(ctl(qw(rules add), 'local all all trust', 1), qr/^0 /, '... and a laxer one');
@@ -219,6 +234,13 @@ subtest 'restarts' => sub {
 	$cluster->node(3)->adjust_conf('postgresql.conf', 'port', undef);
 	like(ctl('restart'), qr/^2 .*On node 3, the new value of port/s, '... or a line for one that has been removed');
 	PaxosKV::Cluster::write_lines(file(3, 'postgresql.conf'), split /\n/, $configuration);
+	chmod 0755, file(3, '');
+	like(ctl('restart'), qr/^2 .*On node 3, .*invalid permissions/s, '... or a data directory that others can read');
+	chmod 0700, file(3, '');
+	my $secret = $cluster->query(3, 'SHOW paxoskv.secret_file') =~ s{^(?!/)}{file(3, '')}er;
+	chmod 0644, $secret;
+	like(ctl('restart'), qr/^2 .*secret_file cannot be used/s, '... or such a secret');
+	chmod 0600, $secret;
 	$cluster->expect_refusals;
 	like(ctl('restart'), qr/^0 All nodes run.*(restarting node \d\n.*){2}restarting node $leader\n$/s, 'the leader restarts last');
 	is(everywhere('SHOW shared_buffers'), '3MB 3MB 3MB', '... and all have the setting');

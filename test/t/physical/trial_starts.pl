@@ -21,6 +21,7 @@ sub count_problems { return "SELECT count(*) FROM paxos_health() WHERE problem ~
 subtest 'settings that physical mode overrides' => sub {
 	like(ctl(\@all, qw(settings set), $_), qr/^2 .*no effect, because physical mode/s, "$_ is refused")
 	  for qw(fsync=off wal_log_hints=off synchronous_commit=local max_replication_slots=2 recovery_end_command=announce);
+	like(ctl(\@all, qw(settings set archive_library absent)), qr/^2 .*absent/s, 'so is a missing archive_library');
 	like(ctl(\@all, qw(settings set transaction_timeout 1ms)), qr/^2 .*logins would fail/s, 'so is a timeout that would end each login') if $has_transaction_timeout;
 	like(ctl(\@all, qw(settings set fsync=true wal_buffers=-1 synchronous_commit=remote_apply)), qr/^0 (?!.*overrides)/s, 'values that take effect are accepted');
 	like(ctl(\@all, qw(settings set --force synchronous_commit=off recovery_end_command=/absent)), qr/^0 /, 'the others can be forced');
@@ -74,6 +75,7 @@ subtest 'an earlier version without a primary' => sub {
 	$cluster->start($primary);
 	$cluster->settle;
 	ok(await_value($primary, count_problems('config-restore') . " AND node_id <> $primary", 2), '... which they keep, and health reports');
+	like(ctl(\@all, qw(settings set log_lock_waits on)), qr/^2 .*first repeat "paxosctl config-restore"/s, '... and no other change brings back the undone one');
 	like(ctl(\@all, 'config-restore', $good), qr/^0 /, '... until the command is repeated');
 	is($cluster->query($_, $state), '9MB|0', "... for node $_") for @all;
 	is($cluster->query($primary, count_problems('shared configuration')), 0, '... and nothing is left');

@@ -302,17 +302,21 @@ static const char *find_rule(struct connection *connection, const char *rule)
 					 rule);
 }
 
-/* A rule is of no use on a node that lacks its user map.  So the rules get this node's lines of each map that they name, but do not have. */
+#define MAP_OF(line) "substring(" line " FROM '^map\\s+\"?([^\\s\"]+)')"
+#define LACKS_MAP(rules) "NOT EXISTS (SELECT FROM unnest(" rules ") AS rule WHERE " MAP_OF("rule") " = map)"
+
+/* A rule is of no use without its user map.  So a map that the rules name, but do not have, keeps its shared lines, or else gets this node's. */
 static enum exit_status change_rules(struct setup *setup, struct connection *connection, const char *rules,
 									 const char *first, const char *second)
 {
 	static const char missing[] =
-		"SELECT '" SHARED_MAP_PREFIX
-		"' || line FROM string_to_table($3, E'\\n') AS line, btrim(substring(line FROM '\\S+'), '\"') AS map"
-		" WHERE map IN (SELECT substring(rule FROM '\\s\"?map=\"?([^\\s\",]+)') FROM unnest(wanted) AS rule "
-		"WHERE rule <> ALL (rules))"
-		" AND NOT EXISTS (SELECT FROM unnest(wanted) AS rule WHERE substring(rule FROM '^" SHARED_MAP_PREFIX
-		"\\s*\"?([^\\s\"]+)') = map)";
+		"SELECT line FROM unnest(rules || ARRAY(SELECT '" SHARED_MAP_PREFIX "' || own"
+		" FROM string_to_table($3, E'\\n') AS own)) WITH ORDINALITY AS l (line, n), " MAP_OF(
+			"line") " AS map"
+					" WHERE map IN (SELECT substring(rule FROM '\\s\"?map=\"?([^\\s\",]+)') FROM "
+					"unnest(wanted) AS rule)"
+					" AND " LACKS_MAP("wanted") " AND (n <= cardinality(rules) OR " LACKS_MAP(
+						"rules") ") ORDER BY n";
 
 	return change(
 		setup, connection, "settings",
@@ -382,7 +386,8 @@ static enum exit_status list_versions(struct setup *setup)
 		"coalesce(nullif(array_to_string("
 		"ARRAY(SELECT '-' || item FROM unnest(earlier) AS item WHERE item <> ALL (items)) ||"
 		" ARRAY(SELECT '+' || item FROM unnest(items) AS item WHERE item <> ALL (earlier)), '; '), ''),"
-		" 'the order of the rules') AS changes FROM (SELECT *, settings || rules AS items,"
+		" CASE WHEN items = earlier THEN 'none' ELSE 'the order of the rules' END) AS changes"
+		" FROM (SELECT *, settings || rules AS items,"
 		" lag(settings || rules, 1, '{}') OVER (ORDER BY version) AS earlier FROM "
 		"paxoskv.shared_configuration) AS v"
 		" WHERE version > 0 ORDER BY 1";
