@@ -18,16 +18,19 @@ sub listens { return on($_[0], 'SHOW listen_addresses') ne ''; }
 PaxosKV::Cluster::write_lines(file(1, 'pg_hba.conf'), 'local all all peer map=admins');
 PaxosKV::Cluster::write_lines(file(1, 'pg_ident.conf'), "admins $superuser $superuser", "admins $superuser monitor");
 on(1, "CREATE ROLE monitor LOGIN; ALTER SYSTEM SET work_mem = '5MB'; ALTER SYSTEM SET fsync = off; ALTER SYSTEM SET trace_sort = off; SELECT pg_reload_conf()");
+append_to_file(file(1, 'postgresql.conf'), "include_if_exists 'paxoskv_shared.conf'\ngeqo_effort = 2\n");
+append_to_file(file(1, 'postgresql.auto.conf'), "geqo_effort = 3\ndefault_text_search_config = 'public.elsewhere'\n");
 
 subtest 'init and join' => sub {
-	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 (?!.*WARNING).*from ALTER SYSTEM to the shared configuration: fsync, work_mem\n/s, 'the values that can be shared are moved');
+	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 (?!.*WARNING).*from ALTER SYSTEM to the shared configuration: default_text_search_config, fsync, geqo_effort, work_mem\n/s, 'the values that can be shared are moved');
+	is(on(1, 'SHOW geqo_effort'), 3, '... and one that postgresql.conf would override keeps its line');
 	like($cluster->ctl(1, qw(rules add), "map admins $superuser guest"), qr/^0 /, 'a line of a user map is shared');
 	like($cluster->set_up(2, 'join', '-y'), qr/^0 (?!.*WARNING)/s, 'a second server joins');
 	like($cluster->ctl(2, qw(settings set work_mem 6MB)), qr/^0 /, 'a change of such a value');
 	is(on($_, 'SHOW work_mem'), '6MB', "... takes effect on node $_") for 1, 2;
 	my $rules = q{SELECT user_name, auth_method, options FROM pg_hba_file_rules WHERE type = 'local'};
 	is(on(2, $rules), on(1, $rules), "the new node has the member's local rules, and no other");
-	like($cluster->ctl(2, qw(config-restore 1)), qr/^0 /, 'the first version can be restored');
+	like($cluster->ctl(2, qw(config-restore 2)), qr/^0 /, 'the version that init has made can be restored');
 	is(on(2, q{SELECT current_setting('work_mem'), count(*) FROM pg_ident_file_mappings}), '5MB|2', '... and leaves no copy of the shared line');
 };
 
@@ -41,10 +44,20 @@ subtest 'a new password' => sub {
 	on(1, "ALTER ROLE paxoskv_dba PASSWORD '$password'");
 };
 
+subtest 'a path that leaves the data directory' => sub {
+	on(1, "ALTER SYSTEM SET ssl_cert_file = '../pgdata/" . on(1, 'SHOW ssl_cert_file') . "'");
+	like($cluster->ctl(1, qw(settings set work_mem 8MB)), qr/^0 /, 'passes the trial');
+	on(1, 'ALTER SYSTEM RESET ssl_cert_file');
+};
+
 subtest 'leave --force' => sub {
 	like($cluster->ctl(1, qw(settings set max_files_per_process 900)), qr/^0 .*paxosctl restart/s, 'a shared setting awaits a restart');
 	on(1, 'ALTER SYSTEM SET max_pred_locks_per_transaction = 70');
 	like($cluster->ctl(1, qw(leave -y)), qr/^2 .*these settings: max_pred_locks_per_transaction\n/s, 'only an untried one keeps a node from leaving');
+
+	$cluster->node(1)->safe_psql('template1', 'ALTER DATABASE postgres ALLOW_CONNECTIONS false');
+	like($cluster->ctl(1, qw(leave --force --dry-run)), qr/^0 .*listen_addresses = ''/s, 'it does not need the database postgres');
+	$cluster->node(1)->safe_psql('template1', 'ALTER DATABASE postgres ALLOW_CONNECTIONS true');
 
 	chmod 0400, file(1, 'pg_hba.conf');
 	like($cluster->ctl(1, qw(leave --force -y)), qr/^3 .*cannot replace.*no longer listens/s, 'a server with a read-only file');
@@ -65,6 +78,12 @@ subtest 'leave --force' => sub {
 	$cluster->node(2)->adjust_conf('postgresql.conf', 'work_mem', undef);
 	$cluster->start(2);
 	ok(!listens(2), '... is closed when it returns');
+
+	my $node = $cluster->node(2);
+	system_or_bail('pg_ctl', 'restart', '-s', '-D', $node->data_dir, '-l', $node->logfile, '-o', '-c listen_addresses=127.0.0.1');
+	like($cluster->ctl(2, qw(leave --force -y)), qr/^3 .*is being stopped/s, 'a server whose command line keeps it open');
+	ok($cluster->wait_for('the shutdown', sub { !-e file(2, 'postmaster.pid') }), '... is stopped');
+	$node->_update_pid(0);
 };
 
 done_testing();

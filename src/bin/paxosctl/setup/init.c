@@ -75,19 +75,6 @@ static const char *configured_or(struct setup *setup, const char *name, const ch
 	return value[0] != '\0' ? value : fallback;
 }
 
-/* Clients may trust the CA, and pg_upgradecluster leaves it in the old version's directory. */
-static const char *read_ca_file(struct setup *setup, const char *name)
-{
-	const char *configured = local_path(setup, local_configured(setup, "paxoskv.tls_ca_file"));
-	const char *text;
-
-	if (strstr(configured, CREDENTIALS_DIRECTORY "/") == NULL ||
-		local_has_file(setup, local_credential(setup, "ca.crt")))
-		return local_read_credential(setup, name);
-	text = read_optional_file(keep_format("%s" PRIVATE_DIRECTORY "/%s", directory_of(configured), name));
-	return text != NULL ? text : read_optional_file(keep_format("%s%s", directory_of(configured), name));
-}
-
 /* Such an application works until the first failover. */
 static void warn_about_superusers(struct setup *setup)
 {
@@ -168,8 +155,8 @@ static struct node_spec describe_first_node(struct setup *setup, const char *dat
 		.is_physical = is_physical(setup),
 		.relay_roles = local_configured(setup, "paxoskv.relay_roles"),
 		.password = password != NULL ? password : random_hex(24),
-		.ca_certificate = read_ca_file(setup, "ca.crt"),
-		.ca_key = read_ca_file(setup, "ca.key")};
+		.ca_certificate = local_read_credential(setup, "ca.crt"),
+		.ca_key = local_read_credential(setup, "ca.key")};
 
 	node.forgets_cluster = node.is_physical && !local_runs_physical_mode(setup) &&
 						   (setup->local.version[0] != '\0' || local_is_preloaded(setup) ||

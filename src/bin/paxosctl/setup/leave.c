@@ -4,6 +4,8 @@
  * Applications may go on listing all servers, so only one may stay open to them.  With --keep that is this one, which first takes over as
  * the primary and removes all other nodes.  The extension stays, because it has the keys.
  */
+#include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "command.h"
@@ -244,6 +246,21 @@ static void delete_files(struct setup *setup, const struct departure *departure)
 									 command));
 }
 
+/* The server's command line takes precedence over the line that closes it. */
+static void stop_if_open(struct setup *setup)
+{
+	static const char is_open[] =
+		"SELECT setting = '' AND current_setting('listen_addresses') <> ''"
+		" FROM pg_file_settings WHERE lower(name) = 'listen_addresses' ORDER BY seqno DESC LIMIT 1";
+	int pid = atoi(read_required_file(local_path(setup, "postmaster.pid")));
+
+	if (!sql_is_true(&setup->local, is_open))
+		return;
+	setup_check(pid > 0 && kill(pid, SIGINT) == 0, "stop the server in", setup->data_directory);
+	setup_fail("the server is being stopped, because it still listens on the network\n"
+			   "HINT:  Remove listen_addresses and -h from its command line before you start it again.");
+}
+
 /* The slot would retain all WAL from now on. */
 static void finish(struct setup *setup, const struct departure *departure)
 {
@@ -261,6 +278,8 @@ static void finish(struct setup *setup, const struct departure *departure)
 		sql_is_true(local, "SELECT rolcanlogin FROM pg_roles WHERE rolname = '" DBA_ROLE "'"))
 		sql_execute(local, "ALTER ROLE " DBA_ROLE " NOLOGIN");
 	delete_files(setup, departure);
+	if (!departure->keeps)
+		stop_if_open(setup);
 }
 
 /* ---------------------------------------------------------------- the command */
@@ -273,6 +292,7 @@ static enum exit_status only_close(struct setup *setup)
 	if (!plan_confirm(setup, "", true))
 		return EXIT_DONE;
 	plan_apply(setup);
+	stop_if_open(setup);
 	setup_fail(sql_setting(&setup->local, "listen_addresses")[0] == '\0'
 				   ? "the server no longer listens on the network, but it is still a node\nHINT:  Remove the "
 					 "cause of the first error."
@@ -314,7 +334,7 @@ static enum exit_status leave(struct setup *setup)
 	else if (departure.tells_cluster)
 		remove_self(setup, &departure);
 	plan_apply(setup);
-	local_use_database(setup, "template1");
+	(void) local_use_any_database(setup, "template1");
 	finish(setup, &departure);
 	setup_print(
 		departure.keeps

@@ -57,6 +57,22 @@ void local_use_database(struct setup *setup, const char *database)
 	connection_set(&setup->local, "dbname", database);
 }
 
+bool local_use_any_database(struct setup *setup, const char *preferred)
+{
+	const char *const names[] = {preferred, connection_setting(&setup->session->connection, "dbname"),
+								 "postgres", "template1"};
+
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+	{
+		if (i > 0 && strcmp(names[i], preferred) == 0)
+			continue;
+		local_use_database(setup, names[i]);
+		if (sql_try_connect(&setup->local))
+			return true;
+	}
+	return false;
+}
+
 /* Waits while the server is starting or recovering, and until that time for it to appear.  Returns whether it is up. */
 static bool await_server(struct setup *setup, int64_t until)
 {
@@ -120,11 +136,11 @@ static void connect_locally(struct setup *setup)
 	if (local->n_nodes > 1 || (host != NULL && host[0] != '/' && !host_is_loopback(host)))
 		setup_fail("this command sets up the local server, but the connection options name another "
 				   "host\nHINT:  Omit --host, and unset PGHOST and PGSERVICE.");
-	local_use_database(setup, "postgres");
-	if (!sql_try_connect(local) &&
-		(!await_server(setup, now_ms() + SELF_RESTART_MS) || sql_try(local, "SELECT") == NULL))
+	if (!local_use_any_database(setup, "postgres") &&
+		(!await_server(setup, now_ms() + SELF_RESTART_MS) || !local_use_any_database(setup, "postgres")))
 		setup_fail("could not connect to the local server: %s\nHINT:  Start PostgreSQL, and run this command "
-				   "with sudo or as the server's user. Use --port if it is not the default one.",
+				   "with sudo or as the server's user. Use --port if it is not the default one, and "
+				   "--dbname if only some databases admit that user.",
 				   local->nodes[0].trouble);
 	if (strcmp(PQparameterStatus(local->server, "is_superuser"), "on") != 0)
 		setup_fail("role \"%s\" is not a superuser\nHINT:  Run this command with sudo, or use --username.",
@@ -132,13 +148,14 @@ static void connect_locally(struct setup *setup)
 	await_recovery(setup);
 }
 
-/* PostgreSQL also reports an error for a setting that merely awaits a restart. */
+/* PostgreSQL also reports an error for a setting that merely awaits a restart, or names an object that only other databases have. */
 const char *local_find_broken_line(struct setup *setup)
 {
 	static const char text[] =
 		"SELECT format('line %s of \"%s\": %s', sourceline, sourcefile, concat_ws(': ', name, error)) FROM "
 		"pg_file_settings AS f"
-		" WHERE error IS NOT NULL AND sourcefile IS NOT NULL AND NOT EXISTS"
+		" WHERE error IS NOT NULL AND sourcefile IS NOT NULL"
+		" AND (name ~* '^(default_(table|text_search)|temp_tablespaces)') IS NOT TRUE AND NOT EXISTS"
 		" (SELECT FROM pg_settings AS s WHERE lower(s.name) = lower(f.name) AND context = 'postmaster')"
 		" UNION ALL SELECT concat(" RULE_PLACE
 		", ': ', error) FROM pg_hba_file_rules AS r WHERE type IS NULL";
@@ -248,6 +265,14 @@ static bool runs_in_database(struct setup *setup, const char *database)
 	if (!sql_is_true(&setup->local, "SELECT true FROM pg_database WHERE datname = $1", database))
 		return false;
 	local_use_database(setup, database);
+	if (setup->must_close && !sql_try_connect(&setup->local))
+	{
+		complain("WARNING:  the cluster will not be told that this node leaves: %s\n"
+				 "HINT:  If it goes on, run \"paxosctl members remove\" on another node.",
+				 setup->local.nodes[0].trouble);
+		(void) local_use_any_database(setup, "postgres");
+		return false;
+	}
 	return local_has_extension(setup);
 }
 
@@ -418,7 +443,7 @@ void local_check_pending_settings(struct setup *setup)
 {
 	static const char text[] =
 		"SELECT string_agg(s.name, ', ') FROM pg_file_settings AS f JOIN pg_settings AS s"
-		" ON lower(s.name) = lower(f.name) WHERE error IS NOT NULL"
+		" ON lower(s.name) = lower(f.name) WHERE error IS NOT NULL AND context = 'postmaster'"
 		" AND source NOT IN ('command line', 'override') AND f.sourcefile NOT LIKE '%/" SHARED_SETTINGS_FILE
 		"'"
 		" AND s.name !~ '^(paxoskv[.].*|listen_addresses|max_worker_processes|shared_preload_libraries)$'";

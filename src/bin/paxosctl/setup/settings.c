@@ -18,7 +18,6 @@
 #define WORKER_SLOTS_MIN (DEFAULT_WORKER_SLOTS + WORKER_SLOTS)
 #define OWN_FILE "paxoskv.conf"
 #define OWN_HEADER "# Written by paxosctl.  Settings in any other file override these.\n"
-#define COPY_MARK "\t# copied from " SHARED_SETTINGS_FILE "\n"
 /* The settings that tie a server to its cluster. */
 #define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|witness|secret_file)"
 /* Physical mode overrides these.  On a plain server they could stop a recovery early, or make commits wait. */
@@ -258,8 +257,7 @@ static bool has_own_value(struct setup *setup, const char *name)
 {
 	const char *file = find_file(setup, name);
 
-	return strcmp(basename(file), AUTOMATIC_FILE) == 0 && !has_mark(file, name, ADDED_MARK) &&
-		   !has_mark(file, name, COPY_MARK);
+	return strcmp(basename(file), AUTOMATIC_FILE) == 0 && !has_mark(file, name, ADDED_MARK);
 }
 
 const char *settings_choose_value(struct setup *setup, const struct node_spec *node, const char *name)
@@ -279,9 +277,7 @@ static void plan_layer(struct setup *setup, const char *name, const char *value,
 				 name, is_automatic ? "automatic" : "file");
 	const char *file = first_value(row);
 
-	if (file[0] == '\0'
-			? value == NULL
-			: value != NULL && strcmp(PQgetvalue(row, 0, 1), value) == 0 && !has_mark(file, name, COPY_MARK))
+	if (file[0] == '\0' ? value == NULL : value != NULL && strcmp(PQgetvalue(row, 0, 1), value) == 0)
 		return;
 	if (!is_automatic)
 		plan_own_file(setup);
@@ -348,47 +344,6 @@ static size_t find_shared_include(const char *text)
 	return found != NULL ? (size_t) (found + 1 - text) : strlen(text);
 }
 
-/* pg_upgradecluster leaves that file behind.  So "leave" keeps it, but also puts marked copies of its lines into the files that are upgraded. */
-static void copy_shared_lines(struct setup *setup)
-{
-	const char *shared = shared_file(setup->config_file);
-	const PGresult *rows =
-		sql_rows(&setup->local, "SELECT lower(name) FROM pg_file_settings WHERE sourcefile = $1", shared);
-
-	for (int i = 0; i < PQntuples(rows); i++)
-	{
-		const char *name = PQgetvalue(rows, i, 0);
-		const char *path = may_be_secret(name) ? local_path(setup, AUTOMATIC_FILE) : setup->config_file;
-		const char *text = plan_text(setup, path);
-		const char *line = find_line(plan_text(setup, shared), name);
-
-		if ((line = next_item(&line, '\n')) == NULL || strcmp(find_file(setup, name), shared) != 0 ||
-			strstr(text, keep_format("%s" COPY_MARK, line)) != NULL)
-			continue;
-		text += find_shared_include(text);
-		plan_show_line(setup, path, '+', describe_line(name, line));
-		plan_splice(setup, path, text, text, keep_format("%s" COPY_MARK, line));
-	}
-}
-
-/* In a cluster, those copies would outlast a reset of the shared setting.  Returns their lines. */
-static const char *remove_shared_lines(struct setup *setup, const char *path)
-{
-	const char *lines = "";
-
-	for (const char *text, *mark; (mark = strstr(text = plan_text(setup, path), COPY_MARK)) != NULL;)
-	{
-		const char *start = mark;
-
-		while (start > text && start[-1] != '\n')
-			start--;
-		lines = keep_format("%s%.*s\n", lines, (int) (mark - start), start);
-		plan_show_line(setup, path, '-', keep_format("%.*s = ...", (int) strcspn(start, " ="), start));
-		plan_splice(setup, path, start, mark + strlen(COPY_MARK), "");
-	}
-	return lines;
-}
-
 static const char *read_members_shared_file(struct setup *setup, const struct node_spec *node)
 {
 	const char *path = shared_file(sql_setting(&setup->member, "config_file"));
@@ -403,16 +358,12 @@ static const char *read_members_shared_file(struct setup *setup, const struct no
 	return kept;
 }
 
-/* A joining server gets the member's file.  The first node keeps its own, or restores it from the copies. */
+/* A joining server gets the member's file.  The first node keeps its own. */
 void settings_plan_shared(struct setup *setup, const struct node_spec *node)
 {
 	const char *path = shared_file(setup->config_file);
-	const char *copies = remove_shared_lines(setup, setup->config_file);
-	const char *secrets = remove_shared_lines(setup, local_path(setup, AUTOMATIC_FILE));
 	const char *old = plan_text(setup, path);
-	const char *text = node->members != NULL ? read_members_shared_file(setup, node)
-					   : old[0] != '\0'      ? old
-											 : keep_format("%s%s", copies, secrets);
+	const char *text = node->members != NULL ? read_members_shared_file(setup, node) : old;
 	const char *end = plan_text(setup, setup->config_file);
 
 	if (strcmp(text, old) != 0 && text[0] == '\0')
@@ -449,7 +400,8 @@ const char *settings_find_automatic(struct setup *setup, bool is_physical)
 
 /*
  * Every node would otherwise get these values as overrides, and no shared change of them would have an effect.  A value that is set after the
- * first version is meant as an override.  The lines go last, so that an interrupted command can be repeated.
+ * first version is meant as an override.  The lines go last, so that an interrupted command can be repeated.  One stays if
+ * postgresql.conf overrides the shared value.
  */
 void settings_share_automatic(struct setup *setup, bool is_physical)
 {
@@ -474,7 +426,10 @@ void settings_share_automatic(struct setup *setup, bool is_physical)
 	rows = sql_rows(&setup->local,
 					"SELECT name FROM " AUTOMATIC_LINES
 					" WHERE item IN (SELECT unnest(settings) FROM paxoskv.shared_configuration"
-					" WHERE version = (SELECT max(version) FROM paxoskv.shared_configuration))",
+					" WHERE version = (SELECT max(version) FROM paxoskv.shared_configuration))"
+					" AND (SELECT sourcefile LIKE '%/" SHARED_SETTINGS_FILE "' FROM pg_file_settings AS f"
+					" WHERE lower(f.name) = lines.name AND sourcefile NOT LIKE '%/" AUTOMATIC_FILE "'"
+					" ORDER BY seqno DESC LIMIT 1)",
 					mode);
 	setup->plan = (struct plan){0};
 	for (int i = 0; i < PQntuples(rows); i++)
@@ -760,7 +715,6 @@ void settings_plan_leaving(struct setup *setup, bool is_physical)
 	if (is_physical)
 		keep_raised_settings(setup);
 	dissolve_own_file(setup);
-	copy_shared_lines(setup);
 }
 
 /* Every driver tries its next host if the connection is refused, but few do so after an error. */

@@ -192,6 +192,8 @@ void local_open(struct setup *setup);
 /* Switches between the server's user and the one that has run paxosctl. */
 void local_act_as_caller(bool as_caller);
 void local_use_database(struct setup *setup, const char *database);
+/* Falls back on --dbname, "postgres" and "template1".  Returns whether it has connected. */
+bool local_use_any_database(struct setup *setup, const char *preferred);
 /* Uses the database for the keys if it exists, and returns whether paxoskv is running in it. */
 bool local_enter_database(struct setup *setup, const char *database);
 /* The name is relative to the data directory. */
