@@ -404,6 +404,14 @@ static void check_rejoining(Checker *checker)
 		"Set paxoskv.join on that node to the addresses of the other members. It needs no restart now."};
 }
 
+static const char *advise_restart(const Evidence *evidence)
+{
+	for (const NodeEvidence *node = evidence->nodes; node < evidence->nodes + evidence->n_nodes; node++)
+		if (node->status->voter && !node->answers)
+			return psprintf("First start node %u, and then run \"paxosctl restart\".", node->id);
+	return "Run \"paxosctl restart\". paxoskv.stat_configuration shows which settings will change.";
+}
+
 /* The comparison above goes by the files, because the values in effect also differ during a rolling restart. */
 static void check_restart(Checker *checker)
 {
@@ -428,7 +436,7 @@ static void check_restart(Checker *checker)
 		report(checker, DEGRADED,
 			   psprintf("Node %u needs a restart, and until then runs with other settings than node %u.",
 						node->id, other->id),
-			   "Run \"paxosctl restart\". paxoskv.stat_configuration shows which settings will change.");
+			   advise_restart(evidence));
 		return;
 	}
 }
