@@ -145,6 +145,9 @@ static enum MHD_Result parse_parameter(void *max_lag, enum MHD_ValueKind kind, c
 	static const char *const units[] = {"B", "kB", "MB", "GB", "TB"};
 	double bytes = -1;
 
+	/* Patroni's name for the only kind of lag that is measured here. */
+	if (strcmp(name, "mode") == 0 && value != NULL && strcmp(value, "apply") == 0)
+		return MHD_YES;
 	if (strcmp(name, "lag") == 0 && value != NULL && isdigit((unsigned char) value[0]))
 	{
 		char *unit;

@@ -96,7 +96,7 @@ subtest 'physical mode' => sub {
 	is(get($strict, '/health'), '200 {"role": "unready"}', '... but healthy');
 	stop_responder($strict);
 	$cluster->query(2, 'SELECT pg_wal_replay_resume()');
-	ok($cluster->wait_for('no lag', sub { get($two, "/replica?lag=$_") =~ /^200 / }), "it passes lag=$_ once it has caught up") for 1048576, '1MB';
+	ok($cluster->wait_for('no lag', sub { get($two, "/replica?lag=$_") =~ /^200 / }), "it passes lag=$_ once it has caught up") for 1048576, '1MB', '1MB&mode=apply';
 	is(get($one, '/read-only?lag=0'), '200 {"role": "primary"}', 'the primary has no lag');
 
 	my $narrow = start_responder(2, '-U', 'app');
@@ -143,6 +143,10 @@ subtest 'keys' => sub {
 	$cluster->start(1);
 	comes_to_be($one, 'replica', 'a follower is a replica');
 	comes_to_be($two, 'primary', 'the leader is the primary');
+
+	my @idle = map { get($two, '/liveness'); IO::Socket::INET->new("127.0.0.1:$two->{port}") } 1 .. 300;
+	like(get($two, '/primary'), qr/^200 /, 'idle connections do not keep a check out');
+	@idle = ();
 
 	my $refusal = sub { join '|', PaxosKV::Ctl->new($cluster, @{ shift() })->run('ready', @_) };
 	like($refusal->([1], '--listen', $one->{port}), qr/^2\|.*could not listen/, 'a port that is in use is an error');

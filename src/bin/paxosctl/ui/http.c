@@ -35,6 +35,21 @@ void http_set_deadline(struct http_server *server, struct MHD_Connection *http, 
 	pthread_mutex_unlock(&server->lock);
 }
 
+/* Idle connections must not use up the limit.  Closing one takes a moment, so this begins before the limit is reached. */
+static void close_oldest_client(struct http_server *server)
+{
+	struct http_client *oldest = NULL;
+
+	for (struct http_client *client = server->clients; client < server->clients + HTTP_MAX_CLIENTS; client++)
+		if (client->in_use && client->deadline_ms < (oldest != NULL ? oldest->deadline_ms : NEVER))
+			oldest = client;
+	if (oldest != NULL)
+	{
+		shutdown(oldest->socket, SHUT_RDWR);
+		oldest->deadline_ms = NEVER;
+	}
+}
+
 static void on_connection(void *context, struct MHD_Connection *http, void **client,
 						  enum MHD_ConnectionNotificationCode code)
 {
@@ -50,6 +65,8 @@ static void on_connection(void *context, struct MHD_Connection *http, void **cli
 	{
 		if (server->clients[i].in_use)
 			continue;
+		if (i >= HTTP_MAX_CLIENTS * 3 / 4)
+			close_oldest_client(server);
 		/* A duplicate cannot come to mean another socket before this entry is released. */
 		server->clients[i] = (struct http_client){true, dup(http_socket(http)), now_ms() + REQUEST_MS};
 		*client = &server->clients[i];
