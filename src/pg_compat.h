@@ -103,7 +103,7 @@
 #define compat_create_wait_event_set(n) CreateWaitEventSet(TopMemoryContext, (n))
 #endif
 
-/* A wait event of our own, looked up once in each place; before 17 there is only one for all extensions. */
+/* A wait event of our own, looked up once in each place; before 17 all are shown as "Extension", but the letters after "Paxoskv" set them apart. */
 #if PG_VERSION_NUM >= 170000
 #define compat_wait_event(name)                                                                              \
 	(__extension__({                                                                                         \
@@ -113,7 +113,7 @@
 		wait_event;                                                                                          \
 	}))
 #else
-#define compat_wait_event(name) PG_WAIT_EXTENSION
+#define compat_wait_event(name) (PG_WAIT_EXTENSION | (name)[7] << 8 | (name)[8])
 #endif
 
 /* Why the connection ends at the next CHECK_FOR_INTERRUPTS(); NULL: it does not, as far as is known. */
@@ -363,10 +363,12 @@ static inline bool compat_in_transaction_block(void)
 
 #if PG_VERSION_NUM >= 170000
 #define compat_slot_fails_over(slot) ((slot)->data.failover)
-#define compat_mark_slot_as_copy(data) ((data)->synced = true)
+#define compat_slot_is_synced(slot) ((slot)->data.synced)
+#define compat_set_slot_synced(data, value) ((data)->synced = (value))
 #else
 #define compat_slot_fails_over(slot) false
-#define compat_mark_slot_as_copy(data) ((void) 0)
+#define compat_slot_is_synced(slot) false
+#define compat_set_slot_synced(data, value) ((void) 0)
 #endif
 #define COMPAT_REPLAY_INVALIDATES_SLOTS (PG_VERSION_NUM >= 160000)
 

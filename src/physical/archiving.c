@@ -96,6 +96,7 @@ void archiving_keep_segments(const struct control *control, struct wal_position 
 	uint64 first_lsn = Min(control->archived_lsn != 0 ? control->archived_lsn : end_lsn, slots_oldest_lsn());
 	ListCell *cell;
 
+	pg_atomic_write_u32(&physical_board->has_copied_slots, 0);
 	if (first_lsn >= end_lsn || !file_try_make_directory(UNARCHIVED_WAL))
 		return;
 	foreach (cell, file_names_in(XLOGDIR))

@@ -131,7 +131,7 @@ static bool add_original(char *const *row)
 		if (data->restart_lsn != restart_lsn)
 			return false;
 		data->confirmed_flush = Min(end, Max(data->confirmed_flush, strtou64(row[2], NULL, 10)));
-		compat_mark_slot_as_copy(data);
+		compat_set_slot_synced(data, true);
 		original->snapshot = row[3];
 	}
 	else
@@ -319,6 +319,25 @@ static void save_copy(const Original *original)
 	ReplicationSlotRelease();
 }
 
+/*
+ * The original may have advanced since the sample, and replay may have removed catalog rows that the sample's state needs.  Once the copy has
+ * its horizon, any further removal invalidates it.
+ */
+static bool secure_horizon(const struct control *control, ReplicationSlotPersistentData *data,
+						   TransactionId xmin)
+{
+	List *values;
+
+	data->catalog_xmin = MyReplicationSlot->effective_catalog_xmin = xmin;
+	set_state(data);
+	return ask_primary(
+			   control,
+			   psprintf("SELECT 1 FROM pg_replication_slots WHERE slot_name = '%s' AND catalog_xmin = '%u'",
+						NameStr(data->name), xmin),
+			   &values) &&
+		   values != NIL && !compat_slot_is_invalid(MyReplicationSlot);
+}
+
 /* An ephemeral slot retains the files as they arrive, and does not survive an error or a crash.  Without a horizon and a database, it cannot hold up replay. */
 static void create_copy(const struct control *control, const Original *original)
 {
@@ -331,6 +350,7 @@ static void create_copy(const struct control *control, const Original *original)
 	data.persistency = RS_EPHEMERAL;
 	data.catalog_xmin = InvalidTransactionId;
 	data.database = InvalidOid;
+	compat_set_slot_synced(&data, false);
 	compat_create_slot(NameStr(data.name), RS_EPHEMERAL);
 	set_state(&data);
 	fetch_wal(control, data.restart_lsn / wal_segment_size);
@@ -338,7 +358,14 @@ static void create_copy(const struct control *control, const Original *original)
 	lock_database(data.database);
 	set_state(&data);
 	if (SlotIsLogical(&original->slot))
+	{
 		fetch_mappings(control);
+		if (!secure_horizon(control, &data, original->slot.data.catalog_xmin))
+		{
+			ReplicationSlotRelease();
+			return;
+		}
+	}
 	save_copy(original);
 	ereport(LOG, (errmsg("paxoskv has copied replication slot \"%s\" from the primary", NameStr(data.name))));
 }

@@ -22,6 +22,7 @@
 #include "store/shared/shmem.h"
 
 #define COUNT_SHIFT 48
+#define PROMOTION_POLLS 1000
 #define SLOT_DIRECTORY "pg_replslot"
 /* See slots_install(). */
 #define HIDDEN_DIRECTORY "pgsql_tmp_replslot"
@@ -56,8 +57,9 @@ bool slots_is_shared(const ReplicationSlot *slot)
 {
 	ListCell *cell;
 
+	/* A copy keeps its mark when it becomes the original, even if "failover" is then turned off.  No user could drop that on a standby. */
 	if (SlotIsLogical(slot))
-		return compat_slot_fails_over(slot);
+		return compat_slot_fails_over(slot) || (RecoveryInProgress() && compat_slot_is_synced(slot));
 	if (RecoveryInProgress() && strcmp(NameStr(slot->data.plugin), PHYSICAL_COPY_MARK) == 0)
 		return true;
 	foreach (cell, paxoskv_settings_physical_slots())
@@ -257,7 +259,8 @@ void slots_attach(void)
 	pg_atomic_init_u32(&physical_board->are_slots_hidden, file_exists(HIDDEN_DIRECTORY));
 }
 
-void slots_load_hidden(void)
+/* The startup process does this before its first record.  If there is none, the steward has to. */
+static void load_hidden_slots(void)
 {
 	if (!slots_unhide())
 		return;
@@ -269,7 +272,7 @@ void slots_load_hidden(void)
 
 static void begin_replay(void)
 {
-	slots_load_hidden();
+	load_hidden_slots();
 	if (next_startup != NULL)
 		next_startup();
 }
@@ -296,6 +299,23 @@ void slots_install(void)
 	unused = *setting->variable;
 	*setting->variable = false;
 	setting->variable = &unused;
+}
+
+/* PostgreSQL asserts that no copy is in use when recovery ends.  The copy checker takes none once the stream has ended. */
+void slots_prepare_promotion(void)
+{
+	ListCell *cell;
+
+	load_hidden_slots();
+	foreach (cell, slots_list())
+	{
+		const ReplicationSlot *copy = lfirst(cell);
+		const volatile ReplicationSlot *slot = SearchNamedReplicationSlot(NameStr(copy->data.name), true);
+
+		for (int i = 0;
+			 i < PROMOTION_POLLS && slot != NULL && compat_slot_is_synced(slot) && slot->active_pid != 0; i++)
+			pg_usleep(1000);
+	}
 }
 
 bool slots_are_loaded(void)

@@ -44,8 +44,8 @@ extern bool slots_unhide(void);
 /* In the postmaster, after its settings are final. */
 extern void slots_install(void);
 extern void slots_attach(void);
-/* The startup process does this before its first record.  If there is none, the steward has to, before the promotion. */
-extern void slots_load_hidden(void);
+/* In the steward. */
+extern void slots_prepare_promotion(void);
 /* Until replay has begun, they may not be. */
 extern bool slots_are_loaded(void);
 

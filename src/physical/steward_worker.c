@@ -367,7 +367,7 @@ static void promote(const struct steward *steward, const struct control *control
 	primary_set_trouble("");
 	pg_atomic_write_u64(&primary_board->claimed_term, steward->term);
 	timelines_skip_to(steward->stock.replayed.timeline, (TimeLineID) steward->term);
-	slots_load_hidden();
+	slots_prepare_promotion();
 	archiving_take_over(control);
 	timelines_promote();
 }

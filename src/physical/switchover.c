@@ -182,6 +182,15 @@ static bool is_checkpoint_recent(const struct steward_facts *facts)
 	return false;
 }
 
+/* U54: a new slot waits for the same transactions as a drain, and so tends to appear just at its end. */
+static bool has_all_slots(const struct steward_facts *facts)
+{
+	const struct control_transfer *transfer = &facts->control->transfer;
+
+	return transfer->cause == CAUSE_LEAVING ||
+		   (!slots_are_being_created() && !slots_differ(transfer->successor, facts->node_id));
+}
+
 /* If the election needs this node's vote, the pause lasts until it has restarted.  So a voter that is restarting itself gets time to return. */
 static bool is_ready(const struct steward_facts *facts)
 {
@@ -192,7 +201,7 @@ static bool is_ready(const struct steward_facts *facts)
 		   (facts->control->next_voters.size < 3 ||
 			steward_is_dispensable(facts->control, facts->live, facts->node_id) ||
 			facts->now_ms > requested_ms + 2 * (uint64) paxoskv_election_timeout) &&
-		   is_checkpoint_recent(facts);
+		   has_all_slots(facts) && is_checkpoint_recent(facts);
 }
 
 /* Sessions do not log in at the successor in advance, because that is still a standby. */
@@ -224,15 +233,6 @@ static enum job_state await_trial(const struct steward_facts *facts)
 	if (board.n_done < trial)
 		return facts->now_ms > requested_ms + (uint64) paxoskv_commit_timeout ? JOB_DONE : JOB_PENDING;
 	return board.start_problem[0] != '\0' ? JOB_FAILED : JOB_DONE;
-}
-
-/* U54: a new slot waits for the same transactions as a drain, and so tends to appear just at its end. */
-static bool has_all_slots(const struct steward_facts *facts)
-{
-	const struct control_transfer *transfer = &facts->control->transfer;
-
-	return transfer->cause == CAUSE_LEAVING ||
-		   (!slots_are_being_created() && !slots_differ(transfer->successor, facts->node_id));
 }
 
 enum job_state switchover_drain(const struct steward_facts *facts)

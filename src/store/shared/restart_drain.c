@@ -23,7 +23,7 @@
 #define DRAIN_TIMEOUTS 3
 /* A session that has just read a request has no transaction yet. */
 #define DRAIN_MIN_MS 50
-/* A watch, or a wait for one of our locks, need never end.  Unlike other extensions' waits, it holds no snapshot. */
+/* A watch, or a wait for a lock, need never end. */
 #define WAITER_GRACE_MS 1000
 
 static TimestampTz begun_at(void)
@@ -52,8 +52,9 @@ static bool is_busy(int procno, bool ignores_waiters)
 		return true;
 	if (!LocalTransactionIdIsValid(compat_local_transaction_id(process)))
 		return false;
-	return !ignores_waiters || TransactionIdIsValid(process->xid) || TransactionIdIsValid(process->xmin) ||
-		   event >> 24 != PG_WAIT_EXTENSION >> 24;
+	return !ignores_waiters || TransactionIdIsValid(process->xid) ||
+		   (event != (PG_WAIT_LOCK | LOCKTAG_ADVISORY) && event != compat_wait_event("PaxoskvWatch") &&
+			event != compat_wait_event("PaxoskvLease"));
 }
 
 bool restart_drain_is_done(void)

@@ -242,7 +242,17 @@ subtest 'restarts' => sub {
 	like(ctl('restart'), qr/^2 .*secret_file cannot be used/s, '... or such a secret');
 	chmod 0600, $secret;
 	$cluster->expect_refusals;
-	like(ctl('restart'), qr/^0 All nodes run.*(restarting node \d\n.*){2}restarting node $leader\n$/s, 'the leader restarts last');
+	my ($first) = grep { $_ != $leader } $cluster->ids;
+	my ($waiter, $writer) = map { PaxosKV::Wire->new($cluster->node($first)) } 1, 2;
+	$cluster->query($leader, "SELECT paxos_lock('held', '1 h')");
+	$waiter->send(PaxosKV::Wire::query("SELECT paxos_lock('held') FROM generate_series(1, 1)"));
+	$writer->ask(PaxosKV::Wire::query('BEGIN; CREATE TABLE written ()'));
+	my $restart = $ctl->start('restart');
+	$cluster->node($first)->wait_for_log(qr/at an administrator's request/);
+	is($writer->ask(PaxosKV::Wire::query('SELECT pg_sleep(1.5); COMMIT'))->{state}, '00000', 'a node waits for an open transaction');
+	like(join(' ', PaxosKV::Ctl::finish($restart)), qr/^0 All nodes run.*(restarting node \d\n.*){2}restarting node $leader\n$/s,
+		'... but not for a lock, and the leader restarts last');
+	is($waiter->await->{state}, '40003', '... and the waiter gets the error of any shutdown');
 	is(everywhere('SHOW shared_buffers'), '3MB 3MB 3MB', '... and all have the setting');
 	is_deeply([ map { ($cluster->node($_)->pid_file)[0] } $cluster->ids ], \@pids, '... under the same process IDs');
 	unlike(slurp_file(file(1, 'postmaster.opts')), qr/hba.file/, '... and hba_file can still be changed');

@@ -121,7 +121,13 @@ if ($has_failover_slots)
 	$cluster->transfer(1);
 	is($cluster->query(1, $slots), 'archive late', 'a slot whose creation ends during a switchover survives that');
 	$cluster->settle;
-	$cluster->query(1, "SELECT pg_drop_replication_slot('late')");
+	$consumer = PaxosKV::Wire->new($cluster->node(1), replication => 'database');
+	$consumer->ask(PaxosKV::Wire::query('ALTER_REPLICATION_SLOT late (FAILOVER false)'));
+	$cluster->transfer(2);
+	$cluster->settle;
+	$cluster->comes_to_show(1, $slots, 'archive', 'a former copy that no longer fails over is dropped, as no user could do that');
+	$cluster->transfer(1);
+	$cluster->settle;
 }
 
 # ---------------------------------------------------------------- ending

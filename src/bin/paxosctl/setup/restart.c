@@ -24,7 +24,8 @@ static bool is_physical;
 static const char nodes[] =
 	"WITH nodes AS MATERIALIZED (SELECT n.node_id, n.voter, c.started_at, c.problem, pending_restart IS NOT "
 	"NULL AS is_pending,"
-	" only_lowers, coalesce(p.state = 'primary', n.node_id = s.primary_id, n.leader) AS is_last, "
+	" pending_restart, only_lowers, coalesce(p.state = 'primary', n.node_id = s.primary_id, n.leader) AS "
+	"is_last, "
 	"is_successor, preference,"
 	" started_at IS NOT NULL AND trouble IS NULL AND coalesce(p.state IN ('primary', 'streaming', 'witness', "
 	"'delayed'),"
@@ -170,13 +171,20 @@ static void await_writers(struct setup *setup, const char *id)
 	}
 }
 
+/* Such a node has restarted in order to be promoted, and must not stay that way. */
+static bool accepts_no_connections(struct setup *setup, const char *id)
+{
+	return ask_nodes(setup, "SELECT pending_restart = 'hot_standby' FROM nodes WHERE node_id = $1::int",
+					 id)[0] == 't';
+}
+
 /* If the node no longer has that start time, another run of this command has restarted it, and this one only waits. */
 static void restart_node(struct setup *setup, const char *id, const char *started_at, bool lowers)
 {
 	static const char has_gone[] =
 		"SELECT FROM nodes WHERE node_id = $1::int AND started_at IS DISTINCT FROM $2::timestamptz";
 
-	if (is_physical)
+	if (is_physical && !accepts_no_connections(setup, id))
 		await_writers(setup, id);
 	await_turn(setup, id);
 	remark(lowers ? "restarting node %s with the lower settings; it accepts no connections until this "
