@@ -192,8 +192,8 @@ static bool show_progress(struct setup *setup, const struct node_spec *node, str
 {
 	static const char text[] = "SELECT state <> 'down', 'copied ' || pg_size_pretty(cloned_bytes) || ' of ' "
 							   "|| pg_size_pretty(clone_total_bytes),"
-							   " state = $2, replay_error, state = 'cloning' FROM (SELECT) AS one LEFT JOIN "
-							   "paxoskv.stat_physical ON node_id = $1::int";
+							   " state IN ($2, 'delayed'), replay_error, state = 'cloning' FROM (SELECT) "
+							   "AS one LEFT JOIN paxoskv.stat_physical ON node_id = $1::int";
 	const PGresult *row =
 		sql_rows(&setup->watcher, text, node->id, node->is_witness ? "witness" : "streaming");
 	bool is_copying = !PQgetisnull(row, 0, 1);
