@@ -156,9 +156,10 @@ static bool confirm_on_primary(const struct upgrade *upgrade)
 		keep_format("remove all other nodes from the cluster, and stop them\n"
 					"stop PostgreSQL %s, which ends all sessions and empties unlogged tables\n"
 					"run pg_upgrade --link, and start the old server again if that fails\n"
-					"start PostgreSQL %s as a cluster of one, with a copy of this configuration in %s\n"
+					"start PostgreSQL %s as a cluster of one, with a copy of this configuration in %s\n%s\n"
 					"update the path and stanza of pgBackRest, if that is in use\ncollect statistics",
-					upgrade->old_version, upgrade->new_version, upgrade->new_directory),
+					upgrade->old_version, upgrade->new_version, upgrade->new_directory,
+					step_run(upgrade, "list_changes", NULL)),
 		true);
 }
 
@@ -174,12 +175,14 @@ static bool switch_primary(const struct upgrade *upgrade)
 	upgrade_rehearse(upgrade);
 	if (!confirm_on_primary(upgrade))
 		return false;
-	setup_note_change();
-	(void) step_run(
-		upgrade, "create",
+	/* The rehearsal and the question can take any time. */
+	upgrade_check_cluster(upgrade);
+	upgrade_create_server(
+		upgrade,
 		sql_value(
 			local,
 			"SELECT format('paxoskv.peers = %L', node_id || '=' || address) FROM paxoskv.nodes WHERE self"));
+	setup_note_change();
 	remove_other_nodes(upgrade);
 	remark("stopping PostgreSQL %s, and running pg_upgrade", upgrade->old_version);
 	if (step_try(upgrade, "disable_old", NULL) == NULL || step_try(upgrade, "root_stop_old", NULL) == NULL ||
@@ -196,25 +199,46 @@ static bool switch_primary(const struct upgrade *upgrade)
 	return true;
 }
 
-static enum exit_status finish_primary(const struct upgrade *upgrade)
+/* Once a write has been applied, the new cluster has taken the keys over.  After an interruption, another node can be its primary. */
+static struct connection *await_new_cluster(struct setup *setup)
 {
 	static const char write[] = "SELECT @paxos_delete('none'::text, " UPGRADE_PARTITION ", NULL::text)";
+
+	for (int64_t until = now_ms() + START_MS;
+		 sql_run(&setup->local, now_ms() < until, (const char *const[]){write, NULL}) == NULL; setup_pause())
+		if (first_value(sql_try(&setup->local, "SELECT status = 'streaming' FROM pg_stat_wal_receiver"))[0] ==
+			't')
+		{
+			const char *file = local_read_credential(setup, "password");
+
+			(void) standby_connect_to_primary(setup, &setup->local, next_item(&file, '\n'), false);
+			return local_is_standby(setup) ? &setup->member : &setup->local;
+		}
+	return &setup->local;
+}
+
+static enum exit_status finish_primary(const struct upgrade *upgrade)
+{
 	struct setup *setup = upgrade->setup;
+	struct connection *primary;
 	const char *line;
 
 	start_new_server(upgrade);
-	/* Once a write has been applied, the new cluster has taken the keys over. */
-	for (int64_t until = now_ms() + START_MS; sql_try(&setup->local, write) == NULL && now_ms() < until;)
-		setup_pause();
-	(void) sql_rows(&setup->local, write);
+	primary = await_new_cluster(setup);
 	(void) unlink(local_path(setup, UPGRADED_FILE));
 	setup_print("PostgreSQL %s is open to applications.", upgrade->new_version);
-	restore_options(upgrade, &setup->local, sql_setting(&setup->local, "paxoskv.node_id"));
-	line = sql_value(&setup->local,
+	restore_options(upgrade, primary, sql_setting(&setup->local, "paxoskv.node_id"));
+	line = sql_value(primary,
 					 "SELECT 'paxoskv.join = ' || quote_literal(string_agg(address, ',')) FROM " OLD_MEMBERS
-					 " WHERE node_id <> current_setting('paxoskv.node_id')::int",
-					 upgrade->new_version);
+					 " WHERE node_id <> $2::int",
+					 upgrade->new_version, sql_setting(&setup->local, "paxoskv.node_id"));
 	(void) step_run(upgrade, "set_join", line);
+	if (primary != &setup->local)
+	{
+		complain("WARNING:  the last steps were skipped, because the primary has moved\nHINT:  There, run "
+				 "\"vacuumdb --all --analyze-only\", and pgBackRest's stanza-upgrade if that is in use.");
+		return finish(upgrade, primary);
+	}
 	if (strstr(sql_setting(&setup->local, "archive_command"), "archive-push") != NULL &&
 		step_try(upgrade, "upgrade_stanza", NULL) == NULL)
 		complain("WARNING:  WAL is not being archived\nHINT:  Give pgBackRest the new data directory, "
@@ -280,9 +304,10 @@ static bool switch_other_node(const struct upgrade *upgrade, const struct node_s
 			upgrade->setup,
 			keep_format(
 				"stop and disable PostgreSQL %s, but keep its data\nstart PostgreSQL %s, with a copy of this "
-				"configuration in %s\n"
+				"configuration in %s\n%s\n"
 				"update the path of pgBackRest, if that is in use\njoin the upgraded cluster as node %s",
-				upgrade->old_version, upgrade->new_version, upgrade->new_directory, node->id),
+				upgrade->old_version, upgrade->new_version, upgrade->new_directory,
+				step_run(upgrade, "list_changes", NULL), node->id),
 			true))
 		return false;
 	setup_note_change();

@@ -37,6 +37,8 @@ void upgrade_check_machine(const struct upgrade *upgrade);
 void upgrade_refuse_standby(const struct upgrade *upgrade) __attribute__((noreturn));
 /* These need a connection to the old primary, in the database of the keys. */
 void upgrade_check_cluster(const struct upgrade *upgrade);
+/* Creates the new server, with that line about its cluster, and discards it again if it fails a check. */
+void upgrade_create_server(const struct upgrade *upgrade, const char *line);
 void upgrade_rehearse(const struct upgrade *upgrade);
 /* Prepares setup->member, with the login that the old configuration has. */
 void upgrade_prepare_login(const struct upgrade *upgrade, const char *address, const char *database);

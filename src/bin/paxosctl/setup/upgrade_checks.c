@@ -14,6 +14,7 @@
 
 #define OLDEST_VERSION 15
 #define PASSWORD_FILE CREDENTIALS_DIRECTORY "/password"
+#define CORRECT_IT "Correct that in the running cluster, or install what the new version lacks."
 /* An array of the libraries and extensions that a machine has for that version. */
 #define MODULES(version)                                                                                     \
 	"ARRAY(SELECT f FROM unnest(ARRAY[format('/usr/lib/postgresql/%s/lib', " version                         \
@@ -87,6 +88,16 @@ void upgrade_prepare_login(const struct upgrade *upgrade, const char *address, c
 	prepare_admin_login(&upgrade->setup->member, address_parse(address), database, next_item(&file, '\n'));
 }
 
+/* pg_upgrade leaves tablespaces where they are, so pg_dropcluster would delete the new server's tables, or the link to them. */
+static void check_tablespaces(struct connection *node, const char *machine)
+{
+	if (!sql_try_execute(node, "COPY (SELECT WHERE false) TO PROGRAM '! { realpath -qe pg_tblspc/*/PG_*; "
+							   "readlink pg_tblspc/*; } | grep -qF \"$(pwd -P)/\"'"))
+		setup_fail("%s has a tablespace inside its data directory\nDETAIL:  It would be deleted with the old "
+				   "server.\nHINT:  Move its contents to a tablespace elsewhere, and drop it.",
+				   machine);
+}
+
 /* A node that cannot follow would leave the new cluster without failover.  It needs the new version of each module that it has now. */
 static void check_standby(const struct upgrade *upgrade, const char *address)
 {
@@ -98,6 +109,7 @@ static void check_standby(const struct upgrade *upgrade, const char *address)
 	if (strcmp(sql_setting(&setup->member, "config_file"), setup->config_file) != 0)
 		setup_fail("%s does not have its configuration in \"%s\"\nHINT:  To upgrade it, " UPGRADE_BY_HAND ".",
 				   machine, upgrade->old_directory);
+	check_tablespaces(&setup->member, machine);
 	missing = sql_value(&setup->member,
 						"SELECT string_agg(m, ', ' ORDER BY m !~ 'paxoskv', m) FROM unnest($3::text[]) AS m "
 						"WHERE m = ANY (" MODULES("$1::int") ") AND m <> ALL (" MODULES("$2::int") ")",
@@ -153,6 +165,7 @@ void upgrade_check_cluster(const struct upgrade *upgrade)
 	if (verdict_await(&setup->local, VERDICT_AT_ONCE) != EXIT_DONE)
 		setup_fail("only a healthy cluster can be upgraded");
 	check_logical_replication(setup);
+	check_tablespaces(&setup->local, "this server");
 	rows =
 		sql_rows(&setup->local,
 				 "SELECT sql_address FROM paxoskv.stat_physical WHERE state <> 'primary' AND NOT is_witness");
@@ -162,9 +175,10 @@ void upgrade_check_cluster(const struct upgrade *upgrade)
 
 /* ---------------------------------------------------------------- the rehearsal */
 
-static void try(const struct upgrade *upgrade, const char *step, const char *problem, const char *hint)
+static void try(const struct upgrade *upgrade, const char *step, const char *argument, const char *problem,
+				const char *hint)
 {
-	if (step_try(upgrade, step, "") != NULL && !interrupt_came())
+	if (step_try(upgrade, step, argument) != NULL && !interrupt_came())
 		return;
 	(void) step_run(upgrade, "discard", NULL);
 	if (interrupt_came())
@@ -172,24 +186,29 @@ static void try(const struct upgrade *upgrade, const char *step, const char *pro
 	setup_fail("%s\nDETAIL:  The lines above have the reason.\nHINT:  %s", problem, hint);
 }
 
-void upgrade_rehearse(const struct upgrade *upgrade)
+void upgrade_create_server(const struct upgrade *upgrade, const char *line)
 {
-	const char *hint = "Correct that in the running cluster, or install what the new version lacks.";
 	const char *archiver =
 		sql_value(&upgrade->setup->local,
 				  "SELECT concat(current_setting('archive_library'), current_setting('archive_command')) "
 				  "WHERE current_setting('archive_mode') <> 'off'");
 
-	remark("rehearsing the upgrade on a scratch server");
-	try(upgrade, "create", "could not create a new server with this configuration", hint);
-	try(upgrade, "check", "the checks of pg_upgrade have failed", hint);
+	try(upgrade, "create", line, "could not create a new server with this configuration", CORRECT_IT);
+	try(upgrade, "check", NULL, "the checks of pg_upgrade have failed", CORRECT_IT);
 	if (strstr(archiver, "archive-push") != NULL)
-		try(upgrade, "try_pgbackrest", "pgBackRest does not work with the new version",
+		try(upgrade, "try_pgbackrest", NULL, "pgBackRest does not work with the new version",
 			"Install a later release of pgBackRest on all nodes.");
 	else if (archiver[0] != '\0')
-		complain(
-			"WARNING:  the new server's timelines begin at 1 again, so its WAL must not go into the old "
-			"archive\nHINT:  Move that archive's contents aside, and take a base backup after the upgrade.");
-	try(upgrade, "restore_schema", "the new version does not accept the schema", hint);
+		try(upgrade, "check_archive", NULL, "the new server could overwrite the old WAL archive",
+			"Set archive_command to \"true\" and reset archive_library, with \"paxosctl settings\". After "
+			"the "
+			"upgrade, set up a new archive, and take a base backup.");
+}
+
+void upgrade_rehearse(const struct upgrade *upgrade)
+{
+	remark("rehearsing the upgrade on a scratch server");
+	upgrade_create_server(upgrade, "");
+	try(upgrade, "restore_schema", NULL, "the new version does not accept the schema", CORRECT_IT);
 	(void) step_run(upgrade, "discard", NULL);
 }

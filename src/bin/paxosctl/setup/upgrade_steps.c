@@ -14,11 +14,13 @@ static const char script[] =
 
 /*
  * A step has a session of its own, so that neither Ctrl-C nor the death of paxosctl ends it halfway.  flock makes the next run wait for it,
- * and does not pass its lock on to the servers that the step starts.
+ * and does not pass its lock on to the servers that the step starts.  PGOPTIONS overrides the defaults of roles and databases.
  */
 const char *step_try(const struct upgrade *upgrade, const char *step, const char *argument)
 {
-	const char *words[] = {"/usr/bin/flock",
+	const char *words[] = {"/usr/bin/env",
+						   "PGOPTIONS=" SETUP_OPTIONS,
+						   "/usr/bin/flock",
 						   "--close",
 						   upgrade->old_directory,
 						   "/bin/bash",
@@ -34,6 +36,7 @@ const char *step_try(const struct upgrade *upgrade, const char *step, const char
 	bool needs_root = strncmp(step, "root_", strlen("root_")) == 0;
 	FILE *file = tmpfile();
 	char output[BUFSIZ] = "";
+	ssize_t length;
 	pid_t child;
 	bool has_succeeded;
 
@@ -44,9 +47,11 @@ const char *step_try(const struct upgrade *upgrade, const char *step, const char
 	if (needs_root)
 		local_act_as_caller(false);
 	has_succeeded = child_succeeds(child);
-	(void) !pread(fileno(file), output, sizeof output - 1, 0);
+	length = pread(fileno(file), output, sizeof output - 1, 0);
+	if (length > 0 && output[length - 1] == '\n')
+		output[length - 1] = '\0';
 	fclose(file);
-	return has_succeeded ? keep_format("%.*s", (int) strcspn(output, "\n"), output) : NULL;
+	return has_succeeded ? keep_format("%s", output) : NULL;
 }
 
 const char *step_run(const struct upgrade *upgrade, const char *step, const char *argument)
