@@ -18,7 +18,6 @@
 #include "catalog/pg_collation.h"
 #include "catalog/pg_database.h"
 #include "common/ip.h"
-#include "executor/spi.h"
 #include "libpq/crypt.h"
 #include "libpq/hba.h"
 #include "libpq/ifaddr.h"
@@ -35,6 +34,7 @@
 #include "base/shared_files.h"
 #include "pg_compat.h"
 #include "store/catalog/predefined_roles.h"
+#include "store/catalog/system_catalogs.h"
 #include "store/client/members.h"
 #include "store/configuration/document.h"
 #include "store/shared/settings.h"
@@ -403,23 +403,19 @@ static Files parse_files(const char *rules_path, const char *maps_path)
 /* Other shards choose their roles and addresses themselves, so those are taken from their open connections. */
 static void check_other_shards(const Change *change)
 {
-	static const char text[] = "SELECT DISTINCT usename, pg_catalog.concat(pg_catalog.host(client_addr)) "
-							   "FROM pg_catalog.pg_stat_activity"
+	static const char text[] = "SELECT DISTINCT concat(host(client_addr), ' ', usename) FROM pg_stat_activity"
 							   " WHERE client_port IS NOT NULL AND usename IS NOT NULL";
 	Oid shard_role = get_role_oid(SHARD_ROLE, true);
+	ListCell *cell;
 
-	SPI_connect();
-	if (SPI_execute(text, true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not read pg_stat_activity");
-	for (uint64 i = 0; i < SPI_processed; i++)
+	foreach (cell, catalog_query(text, NULL))
 	{
-		const char *role = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
+		char *role = strchr(lfirst(cell), ' ');
 
+		*role++ = '\0';
 		if (OidIsValid(shard_role) && is_member_of_role_nosuper(get_role_oid(role, true), shard_role))
-			check_from(change, (Login){role, .database = paxoskv_database},
-					   SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2));
+			check_from(change, (Login){role, .database = paxoskv_database}, lfirst(cell));
 	}
-	SPI_finish();
 }
 
 void lockout_check_syntax(const char *rules_path, const char *maps_path)

@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "common/string.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/value.h"
 #include "pgtime.h"
@@ -25,6 +24,7 @@
 #include "base/shared_files.h"
 #include "libs/transport/secret.h"
 #include "pg_compat.h"
+#include "store/catalog/system_catalogs.h"
 #include "store/configuration/document.h"
 #include "store/configuration/trial.h"
 #include "store/shared/settings.h"
@@ -129,14 +129,7 @@ static List *list_settings(const List *shared)
 
 static long count_rows(const char *from)
 {
-	long n;
-
-	SPI_connect();
-	if (SPI_execute(psprintf("SELECT FROM pg_catalog.%s", from), true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not read %s", from);
-	n = (long) SPI_processed;
-	SPI_finish();
-	return n;
+	return list_length(catalog_query(psprintf("SELECT 1 FROM %s", from), NULL));
 }
 
 const char *trial_find_override(const List *shared, const char *name)
@@ -144,10 +137,9 @@ const char *trial_find_override(const List *shared, const char *name)
 	const struct config_generic *setting = setting_find(name);
 
 	/* This process may have the setting from a source that hides that one. */
-	if (count_rows(
-			psprintf("pg_db_role_setting, pg_catalog.unnest(setconfig) AS item WHERE setrole = 0"
-					 " AND setdatabase = 0 AND pg_catalog.split_part(pg_catalog.lower(item), '=', 1) = %s",
-					 quote_literal_cstr(name))) > 0)
+	if (catalog_query("SELECT 1 FROM pg_db_role_setting, unnest(setconfig) AS item WHERE setrole = 0"
+					  " AND setdatabase = 0 AND split_part(lower(item), '=', 1) = $1",
+					  name) != NIL)
 		return "ALTER ROLE ALL";
 	if (strcmp(value_of(list_settings(shared), name, ""), value_of(shared, name, "")) == 0)
 		return NULL;

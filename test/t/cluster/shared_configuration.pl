@@ -138,6 +138,13 @@ subtest 'only superusers' => sub {
 		qq{paxos_txn('[]', '[{"op": "get", "partition": "paxoskv:cluster", "key": "$key"}]', '[]')};
 	my $count = "SELECT count(*) FROM paxoskv.kv WHERE key = '$key'";
 	is($cluster->query(1, $count) . $cluster->query(1, "SET ROLE writer; $count"), '10', '... nor in the table');
+
+	$cluster->query(
+		1, q{CREATE FUNCTION public.equals(oid, integer) RETURNS boolean LANGUAGE plpgsql AS $$BEGIN RAISE 'called'; END$$;
+		CREATE OPERATOR public.= (FUNCTION = public.equals, LEFTARG = oid, RIGHTARG = integer)});
+	my $change = q{SELECT paxoskv.configure(settings || '{app.direct=on}', rules, version) FROM (TABLE paxoskv.shared_configuration ORDER BY version DESC LIMIT 1) AS v};
+	is($cluster->try(1, "SET search_path = public; $change")->{state}, '00000', "a change calls no operator from the caller's search path");
+	$cluster->query(1, 'DROP FUNCTION public.equals CASCADE');
 };
 
 subtest 'rules' => sub {
