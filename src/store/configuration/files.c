@@ -317,7 +317,7 @@ void files_check(const Document *document, bool is_thorough)
 
 		/* A server starts without this library, so the trial does not load it. */
 		if (strcmp(setting_name(lfirst(cell)), "archive_library") == 0 && value[0] != '\0')
-			load_file(value, false);
+			(void) load_external_function(value, "_PG_archive_module_init", true, NULL);
 		if (list_member(rejected, makeString(setting_name(lfirst(cell)))))
 			ereport(ERROR,
 					(errmsg("parameter \"%s\" is unknown to its library, or has an invalid value" FORCEABLE,

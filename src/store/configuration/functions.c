@@ -98,15 +98,27 @@ static void check_setting(const char *item)
 				 errhint("Set it on each node, one at a time, with ALTER SYSTEM or in postgresql.conf.")));
 }
 
-/* With PGC_S_TEST, a value may name an object that only other databases have. */
-static void check_values(const List *settings)
+/* Only with PGC_S_TEST may a value name an object that this database lacks. */
+static void check_values(const List *settings, bool is_forced)
 {
 	ListCell *cell;
 
 	foreach (cell, settings)
-		if (setting_find(setting_name(lfirst(cell))) != NULL)
-			(void) set_config_option(setting_name(lfirst(cell)), strchr(lfirst(cell), '=') + 1,
-									 PGC_POSTMASTER, PGC_S_TEST, GUC_ACTION_SET, false, ERROR, false);
+	{
+		const char *name = setting_name(lfirst(cell));
+		const char *value = strchr(lfirst(cell), '=') + 1;
+
+		if (setting_find(name) == NULL)
+			continue;
+		(void) set_config_option(name, value, PGC_POSTMASTER, PGC_S_TEST, GUC_ACTION_SET, false, ERROR,
+								 false);
+		if (!is_forced && set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false,
+											DEBUG3, false) == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("invalid value for parameter \"%s\": \"%s\"", name, value),
+					 errhint("If it names an object that exists only in another database, use --force.")));
+	}
 }
 
 /* A backslash at the end would swallow the mark, and a blank line could not carry it. */
@@ -426,10 +438,10 @@ Datum paxoskv_configure(PG_FUNCTION_ARGS)
 	if (is_in_effect(&document, latest))
 		PG_RETURN_INT64((int64) latest->version);
 	changed = settings_changed(document.settings, latest->settings);
-	check_values(changed);
+	check_values(changed, document.is_forced);
 	propose(&document, changed);
 	document.is_forced = false;
-	PG_RETURN_INT64((int64) commit(&document, latest));
+	PG_RETURN_INT64((int64) commit(&document, latest, PG_GETARG_INT64(2) == 0));
 }
 
 /* A server that fails to start stays down, so this precedes the first order. */

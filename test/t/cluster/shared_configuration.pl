@@ -52,6 +52,8 @@ subtest 'refusals' => sub {
 	for (
 		[ [qw(settings set wrok_mem 1MB)], qr/unrecognized configuration parameter/ ],
 		[ [qw(settings set work_mem much)], qr/invalid value/ ],
+		[ [qw(settings set work_mem much --force)], qr/invalid value/ ],
+		(map { [ [ qw(settings set), $_, 'haep' ], qr/invalid value.*"haep".*--force/s ] } qw(default_table_access_method default_text_search_config default_tablespace)),
 		[ [ qw(settings set application_name), "a\nb" ], qr/line breaks/ ],
 		[ [qw(settings set port 1)], qr/cannot be shared/ ],
 		[ [qw(settings set archive_command true)], qr/cannot be shared/ ],
@@ -98,7 +100,7 @@ subtest 'overrides' => sub {
 	like(ctl(qw(settings set geqo_effort 4)), qr/^2 .*no effect.*ALTER ROLE ALL/s, 'a default of all roles is an override too');
 	$cluster->query($_, 'ALTER ROLE CURRENT_USER SET geqo_effort = 2') for $cluster->ids;
 	like(ctl(qw(settings set geqo_effort 4)), qr/^2 .*no effect.*ALTER ROLE ALL/s, "... even if the superuser's own hides it");
-	like(ctl(qw(settings set default_text_search_config public.elsewhere)), qr/^0 /, 'a value can name an object of another database');
+	like(ctl(qw(settings set default_text_search_config public.elsewhere --force)), qr/^0 /, 'a forced value can name an object of another database');
 	like(ctl(qw(settings set app.unrelated on)), qr/^0 /, '... and prevents no other change');
 	ctl(qw(settings reset default_text_search_config));
 

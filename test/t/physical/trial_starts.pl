@@ -22,6 +22,7 @@ subtest 'settings that physical mode overrides' => sub {
 	like(ctl(\@all, qw(settings set), $_), qr/^2 .*no effect, because physical mode/s, "$_ is refused")
 	  for qw(fsync=off wal_log_hints=off synchronous_commit=local max_replication_slots=2 recovery_end_command=announce);
 	like(ctl(\@all, qw(settings set archive_library absent)), qr/^2 .*absent/s, 'so is a missing archive_library');
+	like(ctl(\@all, qw(settings set archive_library auto_explain)), qr/^2 .*_PG_archive_module_init/s, '... or one that is not an archive module');
 	like(ctl(\@all, qw(settings set transaction_timeout 1ms)), qr/^2 .*logins would fail/s, 'so is a timeout that would end each login') if $has_transaction_timeout;
 	like(ctl(\@all, qw(settings set fsync=true wal_buffers=-1 synchronous_commit=remote_apply)), qr/^0 (?!.*overrides)/s, 'values that take effect are accepted');
 	like(ctl(\@all, qw(settings set --force synchronous_commit=off recovery_end_command=/absent)), qr/^0 /, 'the others can be forced');
