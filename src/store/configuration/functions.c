@@ -363,9 +363,8 @@ static void propose(const Document *document, const List *changed)
 }
 
 /* The first change also records the state before it as a version, so that it can be undone like any other. */
-static uint64 commit(const Document *document, const Document *latest)
+static uint64 commit(const Document *document, const Document *latest, bool is_first)
 {
-	bool is_first = latest->version == 0;
 	uint64 version = document->version + is_first;
 	Document start = {
 		.role = document->role, .client = "", .settings = latest->settings, .rules = latest->rules};
@@ -433,7 +432,8 @@ Datum paxoskv_configure(PG_FUNCTION_ARGS)
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	document.version = documents_last_number() + 1;
 	latest = llast(list_versions());
-	if (latest->version != (uint64) PG_GETARG_INT64(2))
+	/* CF1: "init" passes -1, because the files lack the values that it moves from ALTER SYSTEM. */
+	if (latest->version != (uint64) Max(PG_GETARG_INT64(2), 0))
 		refuse_concurrent_change();
 	if (is_in_effect(&document, latest))
 		PG_RETURN_INT64((int64) latest->version);

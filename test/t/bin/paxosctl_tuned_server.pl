@@ -30,7 +30,7 @@ subtest 'init and join' => sub {
 	is(on($_, 'SHOW work_mem'), '6MB', "... takes effect on node $_") for 1, 2;
 	my $rules = q{SELECT user_name, auth_method, options FROM pg_hba_file_rules WHERE type = 'local'};
 	is(on(2, $rules), on(1, $rules), "the new node has the member's local rules, and no other");
-	like($cluster->ctl(2, qw(config-restore 2)), qr/^0 /, 'the version that init has made can be restored');
+	like($cluster->ctl(2, qw(config-restore 1)), qr/^0 /, 'version 1 is the state after init');
 	is(on(2, q{SELECT current_setting('work_mem'), count(*) FROM pg_ident_file_mappings}), '5MB|2', '... and leaves no copy of the shared line');
 };
 

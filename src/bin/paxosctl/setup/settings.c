@@ -408,7 +408,7 @@ void settings_share_automatic(struct setup *setup, bool is_physical)
 	static const char share[] =
 		"SELECT paxoskv.configure(ARRAY(SELECT item FROM unnest(settings) AS item WHERE split_part(item, "
 		"'=', 1) <> ALL (names)"
-		" UNION SELECT unnest(items) ORDER BY 1), rules, 0, true) FROM paxoskv.shared_configuration,"
+		" UNION SELECT unnest(items) ORDER BY 1), rules, -1, true) FROM paxoskv.shared_configuration,"
 		" (SELECT array_agg(name) AS names, array_agg(item) AS items FROM " AUTOMATIC_LINES
 		") AS moved WHERE version = 0 AND items IS NOT NULL";
 	const char *mode = is_physical ? "true" : "false";
