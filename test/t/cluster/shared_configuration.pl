@@ -189,10 +189,14 @@ subtest 'rules' => sub {
 	like(ctl(qw(rules add), 'local all guest peer map=visitors'), qr/^0 /, "a rule names one node's user map");
 	is($admits->(), 'yyy', '... which is shared with it');
 	like(ctl(qw(-At rules)), qr/map=visitors\n5\|map visitors $superuser guest\n\z/, '... and listed');
-	like(ctl(qw(rules remove 5)), qr/^0 /, '... and can be removed');
-	is($admits->(), 'nyn', "... which leaves the node's own line");
 	$ctl->run_with("local all guest peer map=visitors\n", qw(rules set -)) for 1, 2;
 	is($admits->(), 'yyy', 'setting the same rules twice keeps their map');
+	like(ctl(qw(rules remove 2)), qr/^0 /, 'its line can be removed');
+	is($admits->(), 'nyn', "... which leaves the node's own line");
+	like(ctl(qw(rules add), 'host all guest 10.0.0.0/8 ident map=unused'), qr/^0 /, 'a rule with another map');
+	is($admits->(), 'nyn', '... does not share that line again');
+	$ctl->run_with("local all  guest peer map=visitors\n", qw(rules set -));
+	is($admits->(), 'nyn', '... nor does setting a rule that exists');
 
 	like(ctl(qw(rules add), 'local all all peer', 1), qr/^0 /, 'a stricter method is no lockout if it can admit the administrator');
 	like(ctl(qw(rules add), 'local all all trust', 1), qr/^0 /, '... and a laxer one');

@@ -304,8 +304,12 @@ static const char *find_rule(struct connection *connection, const char *rule)
 
 #define MAP_OF(line) "substring(" line " FROM '^map\\s+\"?([^\\s\"]+)')"
 #define LACKS_MAP(rules) "NOT EXISTS (SELECT FROM unnest(" rules ") AS rule WHERE " MAP_OF("rule") " = map)"
+#define IS_NEW_RULE SQUEEZED("rule") " NOT IN (SELECT " SQUEEZED("known") " FROM unnest(rules) AS known)"
 
-/* A rule is of no use without its user map.  So a map that the rules name, but do not have, keeps its shared lines, or else gets this node's. */
+/*
+ * A rule is of no use without its user map.  So a map that the rules name, but do not have, keeps its shared lines.  If it has none, only a
+ * new rule brings in this node's, because they may have been withdrawn.
+ */
 static enum exit_status change_rules(struct setup *setup, struct connection *connection, const char *rules,
 									 const char *first, const char *second)
 {
@@ -314,9 +318,10 @@ static enum exit_status change_rules(struct setup *setup, struct connection *con
 		" FROM string_to_table($3, E'\\n') AS own)) WITH ORDINALITY AS l (line, n), " MAP_OF(
 			"line") " AS map"
 					" WHERE map IN (SELECT substring(rule FROM '\\s\"?map=\"?([^\\s\",]+)') FROM "
-					"unnest(wanted) AS rule)"
-					" AND " LACKS_MAP("wanted") " AND (n <= cardinality(rules) OR " LACKS_MAP(
-						"rules") ") ORDER BY n";
+					"unnest(wanted) AS rule"
+					" WHERE n <= cardinality(rules) OR " IS_NEW_RULE
+					" AND " LACKS_MAP("rules") ")"
+											   " AND " LACKS_MAP("wanted") " ORDER BY n";
 
 	return change(
 		setup, connection, "settings",
