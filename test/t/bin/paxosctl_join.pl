@@ -150,10 +150,14 @@ subtest 'the shared settings of a server that has left' => sub {
 	unlike(read_file(1, 'postgresql.conf'), qr/hidden/, 'no secret gets into the public file');
 	$cluster->node(1)->restart;
 	is(on(1, 'SHOW work_mem; SHOW app.key'), "6MB\nhidden", 'they stay in effect');
+	# Release 0.7.0 left such lines behind.
+	append_to_file(data(1) . '/postgresql.conf', "work_mem = '6MB'\t# copied from paxoskv_shared.conf\n");
+	append_to_file(data(2) . '/postgresql.auto.conf', "archive_command = 'old'\t# copied from paxoskv_shared.conf\n");
 	like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 /, 'the server begins another cluster');
 	like($cluster->set_up(2, 'join', '--discard-old', '-y'), qr/^0 /, '... which the other joins');
 	my $layers = "SELECT name, substring(sourcefile FROM '[^/]*\$') FROM pg_file_settings WHERE setting IN ('6MB', 'hidden') ORDER BY 1";
 	is(on($_, $layers), "app.key|paxoskv_shared.conf\nwork_mem|paxoskv_shared.conf", "they are only shared again on node $_") for 1, 2;
+	is(on(2, q{SELECT count(*) FROM pg_file_settings WHERE setting = 'old'}), 0, "a copy of the former cluster's setting is not taken for the node's own");
 };
 
 done_testing();

@@ -18,6 +18,8 @@
 #define WORKER_SLOTS_MIN (DEFAULT_WORKER_SLOTS + WORKER_SLOTS)
 #define OWN_FILE "paxoskv.conf"
 #define OWN_HEADER "# Written by paxosctl.  Settings in any other file override these.\n"
+/* "leave" of release 0.7.0 wrote copies of the shared settings with this mark.  The code for them can be deleted in 0.9.0. */
+#define COPY_MARK "\t# copied from " SHARED_SETTINGS_FILE "\n"
 /* The settings that tie a server to its cluster. */
 #define NODE_SETTINGS "paxoskv[.](node_id|peers|join|listen|physical|witness|secret_file)"
 /* Physical mode overrides these.  On a plain server they could stop a recovery early, or make commits wait. */
@@ -257,7 +259,8 @@ static bool has_own_value(struct setup *setup, const char *name)
 {
 	const char *file = find_file(setup, name);
 
-	return strcmp(basename(file), AUTOMATIC_FILE) == 0 && !has_mark(file, name, ADDED_MARK);
+	return strcmp(basename(file), AUTOMATIC_FILE) == 0 && !has_mark(file, name, ADDED_MARK) &&
+		   !has_mark(file, name, COPY_MARK);
 }
 
 const char *settings_choose_value(struct setup *setup, const struct node_spec *node, const char *name)
@@ -277,7 +280,9 @@ static void plan_layer(struct setup *setup, const char *name, const char *value,
 				 name, is_automatic ? "automatic" : "file");
 	const char *file = first_value(row);
 
-	if (file[0] == '\0' ? value == NULL : value != NULL && strcmp(PQgetvalue(row, 0, 1), value) == 0)
+	if (file[0] == '\0'
+			? value == NULL
+			: value != NULL && strcmp(PQgetvalue(row, 0, 1), value) == 0 && !has_mark(file, name, COPY_MARK))
 		return;
 	if (!is_automatic)
 		plan_own_file(setup);
@@ -344,6 +349,24 @@ static size_t find_shared_include(const char *text)
 	return found != NULL ? (size_t) (found + 1 - text) : strlen(text);
 }
 
+/* In a cluster, the lines with COPY_MARK would outlast a reset of the shared setting.  Returns them. */
+static const char *remove_shared_lines(struct setup *setup, const char *path)
+{
+	const char *lines = "";
+
+	for (const char *text, *mark; (mark = strstr(text = plan_text(setup, path), COPY_MARK)) != NULL;)
+	{
+		const char *start = mark;
+
+		while (start > text && start[-1] != '\n')
+			start--;
+		lines = keep_format("%s%.*s\n", lines, (int) (mark - start), start);
+		plan_show_line(setup, path, '-', keep_format("%.*s = ...", (int) strcspn(start, " ="), start));
+		plan_splice(setup, path, start, mark + strlen(COPY_MARK), "");
+	}
+	return lines;
+}
+
 static const char *read_members_shared_file(struct setup *setup, const struct node_spec *node)
 {
 	const char *path = shared_file(sql_setting(&setup->member, "config_file"));
@@ -358,12 +381,16 @@ static const char *read_members_shared_file(struct setup *setup, const struct no
 	return kept;
 }
 
-/* A joining server gets the member's file.  The first node keeps its own. */
+/* A joining server gets the member's file.  The first node keeps its own, or restores it from the copies. */
 void settings_plan_shared(struct setup *setup, const struct node_spec *node)
 {
 	const char *path = shared_file(setup->config_file);
+	const char *copies = remove_shared_lines(setup, setup->config_file);
+	const char *secrets = remove_shared_lines(setup, local_path(setup, AUTOMATIC_FILE));
 	const char *old = plan_text(setup, path);
-	const char *text = node->members != NULL ? read_members_shared_file(setup, node) : old;
+	const char *text = node->members != NULL ? read_members_shared_file(setup, node)
+					   : old[0] != '\0'      ? old
+											 : keep_format("%s%s", copies, secrets);
 	const char *end = plan_text(setup, setup->config_file);
 
 	if (strcmp(text, old) != 0 && text[0] == '\0')
