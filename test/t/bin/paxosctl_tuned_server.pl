@@ -83,6 +83,17 @@ subtest 'leave --force' => sub {
 	system_or_bail('pg_ctl', 'restart', '-s', '-D', $node->data_dir, '-l', $node->logfile, '-o', '-c listen_addresses=127.0.0.1');
 	like($cluster->ctl(2, qw(leave --force -y)), qr/^3 .*is being stopped/s, 'a server whose command line keeps it open');
 	ok($cluster->wait_for('the shutdown', sub { !-e file(2, 'postmaster.pid') }), '... is stopped');
+
+	# pg_ctl cannot repeat a command line with a relative path, so paxosctl finds no restart command.
+	for my $options ([qw(--restart-command true)], [qw(--restart-command false)], [])
+	{
+		system_or_bail('env', '-C', $node->basedir, qw(pg_ctl start -s -D pgdata -l), $node->logfile, '-o', '-c shared_preload_libraries=paxoskv -c listen_addresses=127.0.0.1');
+		like($cluster->ctl(2, qw(leave --force), @$options), qr/^2 .*not confirmed/s, 'a command that is not confirmed');
+		ok(listens(2), '... leaves the server open');
+		like($cluster->ctl(2, qw(leave --force -y), @$options), qr/^3 .*is being stopped/s, 'a server that is not restarted with ' . ("@$options" || 'any known command'))
+		  or system_log(qw(pg_ctl stop -D), $node->data_dir);
+		ok($cluster->wait_for('the shutdown', sub { !-e file(2, 'postmaster.pid') }), '... is stopped');
+	}
 	$node->_update_pid(0);
 };
 

@@ -4,6 +4,7 @@
  * Applications may go on listing all servers, so only one may stay open to them.  With --keep that is this one, which first takes over as
  * the primary and removes all other nodes.  The extension stays, because it has the keys.
  */
+#include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,8 @@
 
 #define REMOVAL_MS 120000
 #define NOTICE_MS 30000
+/* The line of postmaster.pid with the first address on which the server listens, if there is one. */
+#define LISTEN_LINE 6
 
 struct departure
 {
@@ -23,6 +26,7 @@ struct departure
 	bool tells_cluster; /* the node is a member, and reaches a majority */
 	const char *id;
 	const char *log_directory;
+	const char *steps; /* those that concern the cluster */
 };
 
 /* ---------------------------------------------------------------- checking */
@@ -204,9 +208,8 @@ static void plan_lifting_guard(struct setup *setup, const struct departure *depa
 		plan_removal(setup, local_path(setup, "standby.signal"));
 }
 
-static void plan_server(struct setup *setup, const void *argument)
+static void plan_server(struct setup *setup, const struct departure *departure)
 {
-	const struct departure *departure = argument;
 	const char *host = PQhost(setup->local.server);
 
 	if (departure->is_physical && !departure->keeps && !departure->is_forced && host[0] != '/' &&
@@ -246,24 +249,31 @@ static void delete_files(struct setup *setup, const struct departure *departure)
 									 command));
 }
 
-/* The server's command line takes precedence over the line that closes it. */
+/* This uses no connection, because the server may no longer accept one. */
 static void stop_if_open(struct setup *setup)
 {
-	static const char is_open[] =
-		"SELECT setting = '' AND current_setting('listen_addresses') <> ''"
-		" FROM pg_file_settings WHERE lower(name) = 'listen_addresses' ORDER BY seqno DESC LIMIT 1";
-	int pid = atoi(read_required_file(local_path(setup, "postmaster.pid")));
+	const char *lines = read_optional_file(local_path(setup, "postmaster.pid"));
+	int pid = lines != NULL ? atoi(lines) : 0;
+	const char *address = NULL;
 
-	if (!sql_is_true(&setup->local, is_open))
+	setup->on_failure = NULL;
+	for (int i = 0; i < LISTEN_LINE; i++)
+		address = next_item(&lines, '\n');
+	if (pid <= 0 || (address != NULL && address[0] == '\0') || (kill(pid, 0) != 0 && errno == ESRCH))
 		return;
-	setup_check(pid > 0 && kill(pid, SIGINT) == 0, "stop the server in", setup->data_directory);
+	setup_note_change();
+	setup_check(kill(pid, SIGINT) == 0, "stop the server in", setup->data_directory);
 	setup_fail("the server is being stopped, because it still listens on the network\n"
-			   "HINT:  Remove listen_addresses and -h from its command line before you start it again.");
+			   "HINT:  Before you start it again, make sure that listen_addresses is empty, and that its "
+			   "command line has neither that setting nor -h.");
 }
 
 /* The slot would retain all WAL from now on. */
 static void finish(struct setup *setup, const struct departure *departure)
 {
+	static const char should_be_closed[] =
+		"SELECT setting = '' FROM pg_file_settings"
+		" WHERE lower(name) = 'listen_addresses' ORDER BY seqno DESC LIMIT 1";
 	struct connection *local = &setup->local;
 
 	if (strstr(sql_setting(local, "shared_preload_libraries"), "paxoskv") != NULL)
@@ -278,53 +288,75 @@ static void finish(struct setup *setup, const struct departure *departure)
 		sql_is_true(local, "SELECT rolcanlogin FROM pg_roles WHERE rolname = '" DBA_ROLE "'"))
 		sql_execute(local, "ALTER ROLE " DBA_ROLE " NOLOGIN");
 	delete_files(setup, departure);
-	if (!departure->keeps)
+	/* The server's command line takes precedence over the line that closes it. */
+	if (!departure->keeps && sql_is_true(local, should_be_closed))
 		stop_if_open(setup);
 }
 
 /* ---------------------------------------------------------------- the command */
 
+/* Once the user has agreed, no failure of "leave --force" leaves the server open. */
+static bool confirm(struct setup *setup, const char *steps)
+{
+	if (!setup->must_close)
+		return plan_confirm(setup, steps, true);
+	if (!plan_confirm(setup, keep_format("%sstop the server if it cannot be closed\n", steps), true))
+		return false;
+	setup->on_failure = stop_if_open;
+	return true;
+}
+
 /* This needs only the file of ALTER SYSTEM, which the server's user can always write. */
-static enum exit_status only_close(struct setup *setup)
+static void plan_closing(struct setup *setup, const void *unused)
 {
 	setup->plan = (struct plan){0};
 	settings_plan_closed(setup, true);
-	if (!plan_confirm(setup, "", true))
+}
+
+static enum exit_status only_close(struct setup *setup)
+{
+	/* Without a restart command, the plan still has the line for the server's next start. */
+	(void) setup_attempt(setup, plan_closing, NULL);
+	if (!confirm(setup, ""))
 		return EXIT_DONE;
 	plan_apply(setup);
 	stop_if_open(setup);
-	setup_fail(sql_setting(&setup->local, "listen_addresses")[0] == '\0'
-				   ? "the server no longer listens on the network, but it is still a node\nHINT:  Remove the "
-					 "cause of the first error."
-				   : "could not close the server\nHINT:  Stop it yourself.");
+	setup_fail("the server no longer listens on the network, but it is still a node\n"
+			   "HINT:  Remove the cause of the first error.");
+}
+
+static void plan_departure(struct setup *setup, const void *argument)
+{
+	struct departure *departure = (struct departure *) argument;
+
+	if (departure->keeps && local_is_witness(setup))
+		setup_fail("this server is a witness, which has no data to keep\nHINT:  Use --keep on a data node.");
+	departure->id = sql_setting(&setup->local, "paxoskv.node_id");
+	departure->log_directory = local_configured(setup, "paxoskv.log_directory");
+	departure->is_physical = sql_is_physical(&setup->local);
+	if (local_enter_database(setup, sql_setting(&setup->local, "paxoskv.database")))
+		departure->steps = check_node(setup, departure);
+	else
+		check_plain_server(setup, departure);
+	plan_server(setup, departure);
 }
 
 static enum exit_status leave(struct setup *setup)
 {
 	struct departure departure = {.keeps = setup->arguments->option[OPTION_KEEP] != NULL,
-								  .is_forced = setup->arguments->option[OPTION_FORCE] != NULL};
-	const char *steps = "";
+								  .is_forced = setup->arguments->option[OPTION_FORCE] != NULL,
+								  .steps = ""};
 
 	setup->is_leaving = true;
 	setup->must_close = departure.is_forced && !departure.keeps;
 	local_open(setup);
-	if (departure.keeps && local_is_witness(setup))
-		setup_fail("this server is a witness, which has no data to keep\nHINT:  Use --keep on a data node.");
-	departure.id = sql_setting(&setup->local, "paxoskv.node_id");
-	departure.log_directory = local_configured(setup, "paxoskv.log_directory");
-	departure.is_physical = sql_is_physical(&setup->local);
-	if (local_enter_database(setup, sql_setting(&setup->local, "paxoskv.database")))
-		steps = check_node(setup, &departure);
-	else
-		check_plain_server(setup, &departure);
 	if (!setup->must_close)
-		plan_server(setup, &departure);
-	else if (!setup_attempt(setup, plan_server, &departure))
+		plan_departure(setup, &departure);
+	else if (!setup_attempt(setup, plan_departure, &departure))
 		return only_close(setup);
-	if (!plan_confirm(
-			setup,
-			keep_format("delete the node's log and secret, and disable the login of " DBA_ROLE "\n%s", steps),
-			true))
+	if (!confirm(setup,
+				 keep_format("delete the node's log and secret, and disable the login of " DBA_ROLE "\n%s",
+							 departure.steps)))
 		return EXIT_DONE;
 	setup_note_change();
 	if (departure.tells_cluster && departure.keeps)

@@ -70,10 +70,14 @@ bool setup_attempt(struct setup *setup, void (*step)(struct setup *setup, const 
 static void __attribute__((noreturn)) give_up(void)
 {
 	jmp_buf *attempt = run.on_failed_attempt;
+	void (*on_failure)(struct setup * setup) = run.setup.on_failure;
 
 	run.on_failed_attempt = NULL;
 	if (attempt != NULL && !interrupt_came())
 		longjmp(*attempt, 1);
+	run.setup.on_failure = NULL;
+	if (on_failure != NULL)
+		on_failure(&run.setup);
 	complain(run.has_changes ? "the command has not finished; run it again to resume it"
 							 : "nothing was changed");
 	run.status = run.has_changes ? EXIT_UNKNOWN : EXIT_NOT_DONE;

@@ -134,6 +134,7 @@ struct setup
 	bool is_renewing;
 	bool is_leaving;
 	bool must_close; /* "leave --force": a server that cannot be restarted stays down */
+	void (*on_failure)(struct setup *setup); /* runs once, if an error or an interrupt ends the command */
 	struct plan plan;
 };
 
