@@ -410,8 +410,11 @@ static enum exit_status conclude(struct attempts *attempts, enum verdict verdict
 	for (int i = 0; i < troubles.count && status != EXIT_DONE; i++)
 		complain("%s", troubles.item[i]);
 	texts_free(&troubles);
-	if (status != EXIT_DONE)
+	if (status != EXIT_DONE && !statement->is_part)
 		say_what_is_known(attempts, verdict, status);
+	/* settle() has consumed the interrupt. */
+	if (status == EXIT_DONE && verdict == STOPPED && statement->keeps_interrupt)
+		raise(SIGINT);
 	return status;
 }
 

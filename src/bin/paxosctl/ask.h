@@ -34,6 +34,7 @@ struct statement
 	bool
 		repeats; /* until Ctrl-C, which counts more than an answer; on_row updates its values, so it can resume */
 	bool keeps_interrupt; /* after Ctrl-C, interrupt_came() stays true, so that the caller's loop ends too */
+	bool is_part;         /* of a series of writes, so the caller says what has been changed */
 	const char *handled_sqlstate; /* the caller handles this refusal, so it is not reported */
 };
 

@@ -137,6 +137,10 @@ enum exit_status run_restore(struct session *session, const struct arguments *ar
 enum exit_status run_archive(struct session *session, const struct arguments *arguments);
 enum exit_status run_drop_archive(struct session *session, const struct arguments *arguments);
 
+/* export.c, import.c */
+enum exit_status run_export(struct session *session, const struct arguments *arguments);
+enum exit_status run_import(struct session *session, const struct arguments *arguments);
+
 /* archive_search.c */
 enum exit_status search_archive(struct session *session, const struct arguments *arguments);
 

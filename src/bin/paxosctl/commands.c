@@ -197,6 +197,29 @@ const struct command commands[] = {
 	 "    paxosctl watch config -- sh -c '[ \"$PAXOS_EVENT $PAXOS_KEY\" = \"put config\" ] || exit 0; cat "
 	 ">/etc/app.conf.new && mv /etc/app.conf.new /etc/app.conf && systemctl reload app'",
 	 run_watch},
+	{"export", "FILE [SHARD=ADDRESSES...]", 1, WORDS_MAX,
+	 READS | ONE(OPTION_PREFIX) | ONE(OPTION_ALL) | ONE(OPTION_THIS_SHARD), COMPLETE_NOTHING,
+	 "write keys and their TTLs to a JSON file, as of one moment",
+	 "Exports one partition, or all of them with --all. Keys that belong to a lease are\n"
+	 "skipped. FILE gets its name only once it is complete, replaces any existing file, and\n"
+	 "can be read only by you. \"-\" is standard output:\n"
+	 "\n"
+	 "    paxosctl -h old1 export --prefix flags/ - | paxosctl -h new1 import -\n"
+	 "\n"
+	 "In a sharded store, paxosctl connects to each shard as \"backup\" does, and the role\n"
+	 "must also be a member of paxoskv_backup.",
+	 run_export},
+	{"import", "FILE", 1, 1, ONE(OPTION_PARTITION) | ONE(OPTION_BINARY), COMPLETE_NOTHING,
+	 "load the keys from an export of paxoskv, etcd or Consul",
+	 "FILE is the output of \"paxosctl export\", \"etcdctl get -w json\" or \"consul kv export\".\n"
+	 "\"-\" is standard input. The whole file is checked first, and the keys are then written\n"
+	 "in batches, overwriting existing ones. Keys that belong to an etcd lease are skipped.\n"
+	 "\n"
+	 "Keys return to the partition that they were exported from, unless --partition names\n"
+	 "another. --binary stores all values from etcd or Consul as binary values.\n"
+	 "\n"
+	 "The exit status is 2 if nothing was written, and 3 if the command has to be run again.",
+	 run_import},
 	{"lock", "NAME -- PROGRAM...", 1, WORDS_MAX, 0, COMPLETE_NOTHING,
 	 "run a program while holding a cluster-wide lock",
 	 "Waits for the lock and passes its fencing token in $PAXOS_TOKEN. The exit status is\n"

@@ -211,22 +211,6 @@ enum exit_status run_ttl(struct session *session, const struct arguments *argume
 /* A command has at most 8 MB, so more than this is a mistake. */
 #define VALUE_MAX ((size_t) 64 << 20)
 
-/* Returns the text that the server stores for a bytea, so that every kind of put can take it.  The caller frees it. */
-static char *bytea_text(const char *bytes, size_t length)
-{
-	static const char digits[] = "0123456789abcdef";
-	char *text = resize(NULL, 2 * length + sizeof "\\x");
-	char *at = stpcpy(text, "\\x");
-
-	for (size_t i = 0; i < length; i++)
-	{
-		*at++ = digits[(unsigned char) bytes[i] >> 4];
-		*at++ = digits[bytes[i] & 0x0F];
-	}
-	*at = '\0';
-	return text;
-}
-
 /* Returns all of standard input as the text to store, or NULL after reporting why it cannot be a value. */
 static char *read_value(bool is_binary)
 {

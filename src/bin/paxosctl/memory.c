@@ -84,6 +84,21 @@ char *array_of(char *const *words, int count)
 	return array;
 }
 
+char *bytea_text(const char *bytes, size_t length)
+{
+	static const char digits[] = "0123456789abcdef";
+	char *text = resize(NULL, 2 * length + sizeof "\\x");
+	char *at = stpcpy(text, "\\x");
+
+	for (size_t i = 0; i < length; i++)
+	{
+		*at++ = digits[(unsigned char) bytes[i] >> 4];
+		*at++ = digits[bytes[i] & 0x0F];
+	}
+	*at = '\0';
+	return text;
+}
+
 void texts_add(struct texts *texts, char *text)
 {
 	texts->item = resize(texts->item, (size_t) (texts->count + 2) * sizeof *texts->item);

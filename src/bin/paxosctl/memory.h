@@ -19,6 +19,8 @@ char *format_text(const char *format, ...) __attribute__((format(printf, 1, 2)))
 char *escape_quotes(const char *text, char quote);
 /* Returns the words as the text of an SQL array, which the caller frees. */
 char *array_of(char *const *words, int count);
+/* Returns the text that the server stores for a bytea, so that every kind of put can take it.  The caller frees it. */
+char *bytea_text(const char *bytes, size_t length);
 
 /* Returns the contents of a regular file, or NULL with errno set. */
 char *read_whole_file(FILE *file);

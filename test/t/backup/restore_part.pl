@@ -32,6 +32,7 @@ $cluster->query(1, "SELECT paxos_clear('codes')");
 like(restore('--partition', 'codes'), qr{^0 restored the keys.*2 to insert}s, 'keys with and without a TTL');
 is($cluster->query(1, q{SELECT paxos_ttl('lasting', 'codes') IS NULL,
 	paxos_ttl('expiring', 'codes') BETWEEN '399 days' AND '401 days'}), 't|t', '... are restored as such');
+is($cluster->query(1, q{SELECT count(DISTINCT revision) FROM paxos_prefix('', partition => 'codes')}), 1, '... in one batch');
 
 like(restore('--prefix', 'b/', '--dry-run', '-At'), qr{^0 update\|.*b/1}, '--dry-run lists the changes');
 is($cluster->get(1, 'b/1'), 'new', '... and makes none');

@@ -27,4 +27,10 @@ for my $case (
 	ok(scalar(slurp_file($log, $offset) =~ /SELECT.*$statement/), '... and asks the given host');
 }
 
+$ctl->run('-U', 'app', 'put', '--ttl', '1 day', 'a', 'expiring');
+my (undef, $export) = $ctl->run('-U', 'app', 'export', '-');
+like($export, qr/"key":"a","value":"expiring","ttl":86\d+/, 'an export works through the relay');
+$ctl->run_with($export, '-U', 'app', 'import', '-', '--partition', 'copy');
+like(($ctl->run('export', '--partition', 'copy', '-'))[1], qr/"value":"expiring","ttl"/, 'so does an import, which an export on the standby itself sees');
+
 done_testing();

@@ -4,7 +4,6 @@ use strict;
 use warnings;
 
 use List::Util qw(sum0);
-use MIME::Base64 qw(encode_base64);
 use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -97,59 +96,6 @@ same("$logout; $request", 't', '... until the logout', 3);
 my ($limit) = map { s/1 min/1 hour/r } statements_of('Rate limits');
 @answers = $cluster->at_once(("SELECT count(*) FILTER (WHERE is_admitted) FROM ($limit FROM generate_series(1, 20)) AS calls") x 6);
 is(sum0(map { $_->{value} } @answers), 100, 'six clients are admitted a hundred times together');
-
-# ---------------------------------------------------------------- an import
-
-my ($import) = $recipes =~ /^(    \\set export .*?;)$/ms;
-my $file = PostgreSQL::Test::Utils::tempdir() . '/export.json';
-
-# Returns what psql prints.
-sub run_import
-{
-	my ($export, $arguments) = @_;
-	PaxosKV::Cluster::write_lines($file, $export);
-	my $answer = $cluster->try(1, $import =~ s/export\.json/$file/r =~ s/\);/${\($arguments \/\/ '')});/r);
-	return $answer->{ok} ? $answer->{out} : $answer->{err};
-}
-
-# An export of etcd with 2,500 small keys, and then these pairs.
-sub etcd_export
-{
-	my @items = map { sprintf '{"key": "%s", "value": "%s"}', map { encode_base64($_, '') } @$_ } (map { [ "in/$_", $_ ] } 1 .. 2500), @_;
-	return sprintf '{"header": {}, "kvs": [%s], "count": %d}', join(', ', @items), scalar @items;
-}
-
-for ([ etcd => '{"header": {}, "kvs": [{"key": "aW4vYQ==", "value": "w6knXA=="}, {"key": "aW4vYg=="}, {"key": "aW4vYw==", "lease": 7}], "count": 3}' ],
-	[ Consul => qq{[\r\n\t{"key": "in/a", "flags": 0, "value": "w6knXA=="},\r\n\t{"key": "in/b", "flags": 0, "value": ""}\r\n]\r\n} ])
-{
-	my ($name, $export) = @$_;
-	is(run_import($export), 2, "an export of $name is imported");
-	same("SELECT key, encode(convert_to(value, 'UTF8'), 'hex') FROM paxos_prefix('in/')", "in/a|c3a9275c\nin/b|", '... with its values');
-	$cluster->query(1, "SELECT paxos_delete_prefix('in/')");
-}
-is(run_import($_), 0, "so is the empty export $_") for '{"header": {"revision": 1}}', '[]';
-
-my $longest = 'in/' . 'k' x 1014;
-for ([ 'a truncated export', etcd_export() =~ s/"count"/"more": true, "count"/r, qr/the export is truncated/ ],
-	[ 'a binary value', etcd_export([ 'in/logo', "\x89PNG" ]), qr/nothing was imported: key "in\/logo": invalid byte sequence/ ],
-	[ 'a value with a zero byte', etcd_export([ 'in/zero', "a\0b" ]), qr/nothing was imported: key "in\/zero": invalid byte sequence/ ],
-	[ 'a binary key', etcd_export([ "in/\xff", '' ]), qr/nothing was imported: key "in\/\\377": invalid byte sequence/ ],
-	[ 'a long key', etcd_export([ "${longest}k", '' ]), qr/nothing was imported: key "${longest}k": a key must have/ ],
-	[ 'a large value', etcd_export([ 'in/large', 'x' x (4 << 20) ]), qr/nothing was imported: key "in\/large": its value is too large/ ])
-{
-	my ($name, $export, $error) = @$_;
-	like(run_import($export), $error, "$name is refused");
-	same("SELECT count(*) FROM paxos_prefix('in/')", 0, '... before anything is written');
-}
-
-my $large = etcd_export([ $longest, '' ], [ 'in/largest', 'x' x ((4 << 20) - 1200) ], map { [ "in/large $_", 'x' x 1_500_000 ] } 1 .. 3);
-$cluster->query(1, "SELECT paxos_set_quota('default', max_keys => 1500)");
-like(run_import($large), qr/53400: the import has stopped at the batch that begins with key "in\/1001"/, 'an interrupted import says where it has stopped');
-$cluster->query(1, "SELECT paxos_drop_quota('default')");
-is(run_import($large), 2505, '... and can be run again, with more than fits into one write');
-same("SELECT count(*) FROM paxos_prefix('in/')", 2505, '... which completes it');
-run_import(etcd_export([ 'in/logo', "\x89PNG\0" ]), ', as_binary => true');
-same("SELECT paxos_get_bytea('in/logo')", '\x89504e4700', 'binary values can be imported as such');
 
 # ---------------------------------------------------------------- docs/using/history.md
 

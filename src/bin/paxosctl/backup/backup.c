@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -17,7 +16,6 @@
 #include "progress.h"
 #include "request.h"
 #include "say.h"
-#include "shard_list.h"
 #include "terminal.h"
 #include "times.h"
 
@@ -57,6 +55,12 @@ void backup_reject(const char *problem)
 			 problem);
 }
 
+void cancel_silently(void)
+{
+	set_silent(true);
+	raise(SIGINT);
+}
+
 static void on_chunk(void *context, const PGresult *row)
 {
 	struct download *download = context;
@@ -75,11 +79,7 @@ static void on_chunk(void *context, const PGresult *row)
 	download->failed = problem != NULL || !writer_add(download->writer, bytes, length);
 	download->bytes += length;
 	if (download->failed)
-	{
-		/* The cause has been reported, and the cancellation of the statement is only its effect. */
-		set_silent(true);
-		raise(SIGINT);
-	}
+		cancel_silently();
 	else
 		progress_show("backing up", download->bytes,
 					  strtoull(contents_field(download->contents, "table_bytes"), NULL, 10));
@@ -111,37 +111,16 @@ bool backup_download(struct connection *connection, const struct arguments *argu
 	return answered && !download.failed && contents->is_complete;
 }
 
-static bool check_destination(const char *path)
+static bool check_destination(const char *path, const char *what)
 {
 	struct stat status;
 
 	if (strcmp(path, "-") == 0 && stdout_is_terminal())
-		complain("cannot write a backup to a terminal\nHINT:  Name a file, or redirect standard output.");
+		complain("cannot write %s to a terminal\nHINT:  Name a file, or redirect standard output.", what);
 	else if (strcmp(path, "-") != 0 && stat(path, &status) == 0 && !S_ISREG(status.st_mode))
 		complain("\"%s\" is not a regular file\nHINT:  Name a file, or use \"-\" for standard output.", path);
 	else
 		return true;
-	return false;
-}
-
-/* Sets *shards to the list of shards if the backup is to have them all, and otherwise to NULL. */
-static bool find_shards(struct connection *connection, const struct arguments *arguments, PGresult **shards)
-{
-	const char *consistency = arguments->option[OPTION_CONSISTENCY];
-
-	*shards = NULL;
-	if (arguments->option[OPTION_THIS_SHARD] != NULL)
-		return true;
-	if (!shard_list_read(connection, timeout_of(arguments), shards) ||
-		!shard_list_override(*shards, arguments->words + 1, arguments->count - 1))
-		return false;
-	if (*shards == NULL)
-		return true;
-	if (consistency == NULL || strcasecmp(consistency, "linearizable") == 0)
-		return shard_list_check_member(connection, timeout_of(arguments), *shards, BACKUP_ID_QUERY);
-	complain("cannot back up a sharded store with --consistency %s\n"
-			 "HINT:  If a shard has no majority, back up each shard separately with --this-shard.",
-			 consistency);
 	return false;
 }
 
@@ -155,19 +134,27 @@ static bool check_is_whole_store(const struct arguments *arguments, const struct
 	return false;
 }
 
-static bool download_store(struct connection *connection, const struct arguments *arguments,
-						   struct file_writer *writer, struct contents *contents)
+struct store_download
 {
-	PGresult *shards;
-	bool done = find_shards(connection, arguments, &shards) &&
-				writer_add_header(writer, shards != NULL ? FILE_SHARDS : FILE_BACKUP, NULL);
+	const struct arguments *arguments;
+	struct connection connection;
+	struct contents contents;
+};
 
-	if (shards != NULL)
-		done = done && backup_download_shards(connection, arguments, shards, writer, contents);
+static bool download_store(struct file_writer *writer, void *context)
+{
+	struct store_download *download = context;
+	struct shard_snapshots store = {.verb = "back up", .arguments = download->arguments};
+	bool done = snapshots_find_shards(&store, &download->connection) &&
+				writer_add_header(writer, store.shards != NULL ? FILE_SHARDS : FILE_BACKUP, NULL);
+
+	if (store.shards != NULL)
+		done = done && backup_download_shards(&store, &download->connection, writer, &download->contents);
 	else
-		done = done && backup_download(connection, arguments, writer, contents) &&
-			   check_is_whole_store(arguments, contents);
-	PQclear(shards);
+		done = done &&
+			   backup_download(&download->connection, download->arguments, writer, &download->contents) &&
+			   check_is_whole_store(download->arguments, &download->contents);
+	snapshots_free(&store);
 	return done;
 }
 
@@ -184,34 +171,42 @@ static void report_backup(const struct contents *contents)
 		remark("backed up revision %" PRIu64, contents->header.slot);
 }
 
-static enum exit_status take_backup(struct session *session, const struct arguments *arguments)
+bool backup_write_file(const char *name, const char *what, bool (*fill)(struct file_writer *, void *),
+					   void *context)
 {
-	bool is_stdout = strcmp(arguments->words[0], "-") == 0;
+	bool is_stdout = strcmp(name, "-") == 0;
 	/* The file behind a symbolic link is replaced, not the link. */
-	char *resolved = is_stdout ? NULL : realpath(arguments->words[0], NULL);
-	const char *path = resolved != NULL ? resolved : arguments->words[0];
+	char *resolved = is_stdout ? NULL : realpath(name, NULL);
+	const char *path = resolved != NULL ? resolved : name;
 	char *temporary = is_stdout ? copy_text(path) : format_text("%s.%d.partial", path, (int) getpid());
-	struct connection connection = connection_duplicate(&session->connection, DIRECT_OPTIONS);
-	struct contents contents = {0};
 	struct file_writer *writer;
 	bool done;
 
 	interrupt_on_termination(true);
-	writer = check_destination(path) ? writer_create(temporary) : NULL;
-	done = writer != NULL && download_store(&connection, arguments, writer, &contents);
+	writer = check_destination(path, what) ? writer_create(temporary) : NULL;
+	done = writer != NULL && fill(writer, context);
 	if (done)
 		done = writer_finish(writer, path);
 	else if (writer != NULL)
 		writer_abandon(writer);
-	if (done)
-		report_backup(&contents);
-	else if (!is_stdout)
+	if (!done && !is_stdout)
 		unlink(temporary);
-	connection_leave(&connection, NULL);
 	interrupt_on_termination(false);
-	contents_free(&contents);
 	free(temporary);
 	free(resolved);
+	return done;
+}
+
+static enum exit_status take_backup(struct session *session, const struct arguments *arguments)
+{
+	struct store_download download = {
+		.arguments = arguments, .connection = connection_duplicate(&session->connection, DIRECT_OPTIONS)};
+	bool done = backup_write_file(arguments->words[0], "a backup", download_store, &download);
+
+	if (done)
+		report_backup(&download.contents);
+	connection_leave(&download.connection, NULL);
+	contents_free(&download.contents);
 	return done ? EXIT_DONE : EXIT_NOT_DONE;
 }
 

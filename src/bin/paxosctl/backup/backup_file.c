@@ -43,7 +43,8 @@ struct file_writer
 {
 	char *path; /* NULL for standard output */
 	int fd;
-	ZSTD_CCtx *context;
+	ZSTD_CCtx *context; /* NULL for a plain file */
+	size_t buffered;    /* bytes of a plain file that are waiting in the buffer */
 	uint8_t buffer[BUFFER_BYTES];
 };
 
@@ -127,9 +128,8 @@ struct file_writer *writer_create(const char *path)
 	writer = resize(NULL, sizeof *writer);
 	writer->path = is_stdout ? NULL : copy_text(path);
 	writer->fd = fd;
-	writer->context = require_memory(ZSTD_createCCtx());
-	ZSTD_CCtx_setParameter(writer->context, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
-	ZSTD_CCtx_setParameter(writer->context, ZSTD_c_checksumFlag, 1);
+	writer->context = NULL;
+	writer->buffered = 0;
 	return writer;
 }
 
@@ -137,6 +137,9 @@ bool writer_add_header(struct file_writer *writer, enum file_kind kind, const ch
 {
 	uint8_t header[BACKUP_HEADER_BYTES] = {0};
 
+	writer->context = require_memory(ZSTD_createCCtx());
+	ZSTD_CCtx_setParameter(writer->context, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
+	ZSTD_CCtx_setParameter(writer->context, ZSTD_c_checksumFlag, 1);
 	put_u32(header, ZSTD_MAGIC_SKIPPABLE_START);
 	put_u32(header + 4, BACKUP_HEADER_BYTES - AT_KIND);
 	memcpy(header + AT_KIND, kind_tags[kind], KIND_BYTES);
@@ -161,9 +164,23 @@ struct file_writer *writer_open(const char *path, enum file_kind kind, const cha
 	return NULL;
 }
 
+static bool flush_plain(struct file_writer *writer)
+{
+	size_t length = writer->buffered;
+
+	writer->buffered = 0;
+	return write_all(writer, writer->buffer, length);
+}
+
 bool writer_add(struct file_writer *writer, const void *bytes, size_t length)
 {
-	return compress(writer, bytes, length, ZSTD_e_continue);
+	if (writer->context != NULL)
+		return compress(writer, bytes, length, ZSTD_e_continue);
+	if (writer->buffered + length > BUFFER_BYTES)
+		return flush_plain(writer) && write_all(writer, bytes, length);
+	memcpy(writer->buffer + writer->buffered, bytes, length);
+	writer->buffered += length;
+	return true;
 }
 
 bool writer_add_chunk(struct file_writer *writer, SnapshotChunkKind kind, const void *payload, size_t length)
@@ -199,8 +216,8 @@ static bool publish(const struct file_writer *writer, const char *final_path)
 
 bool writer_finish(struct file_writer *writer, const char *final_path)
 {
-	bool finished =
-		compress(writer, NULL, 0, ZSTD_e_end) && (writer->path == NULL || publish(writer, final_path));
+	bool finished = (writer->context != NULL ? compress(writer, NULL, 0, ZSTD_e_end) : flush_plain(writer)) &&
+					(writer->path == NULL || publish(writer, final_path));
 
 	writer_abandon(writer);
 	return finished;

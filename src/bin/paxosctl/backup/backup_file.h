@@ -40,7 +40,10 @@ struct file_writer;
 
 /* Creates a file that only its owner can read.  "-" is standard output.  cluster_id may be NULL.  Returns NULL on failure. */
 struct file_writer *writer_open(const char *path, enum file_kind kind, const char *cluster_id);
-/* The two steps of writer_open(), for a caller that finds out the kind of file only after it has created it. */
+/*
+ * The two steps of writer_open(), for a caller that finds out the kind of file only after it has created it.  Without
+ * the second step, the file is plain: it has no header, and is not compressed.
+ */
 struct file_writer *writer_create(const char *path);
 bool writer_add_header(struct file_writer *writer, enum file_kind kind, const char *cluster_id);
 bool writer_add(struct file_writer *writer, const void *bytes, size_t length);

@@ -9,6 +9,7 @@
 
 #include "store/shards/rules/rows.h"
 
+#include "key_rows.h"
 #include "part.h"
 #include "request.h"
 #include "say.h"
@@ -18,18 +19,13 @@ static const char *prefix_literal(struct part *part)
 	return part_literal(part, option_or(part->arguments, OPTION_PREFIX, ""));
 }
 
-/*
- * Returns a FROM clause with those keys of a relation that the options and the condition select.  A key that goes with a lease
- * (command/leases.h) belongs to a running client, and is left alone.
- */
+/* Returns a FROM clause with those keys of a relation that the options and the condition select, except for leased ones. */
 static const char *selection(struct part *part, const char *relation, const char *condition)
 {
 	return part_format(
 		part,
 		"(SELECT * FROM %s AS k WHERE partition = %s AND starts_with(key, %s) AND (%s) AND NOT EXISTS ("
-		"SELECT FROM paxoskv.kv AS l WHERE l.partition = 'paxoskv:leases' AND starts_with(l.key, 'key/') "
-		"AND l.revision = k.revision AND l.value = octet_length(k.partition) || ':' || k.partition || "
-		"k.key))",
+		"SELECT FROM paxoskv.kv AS l WHERE " ATTACHES_KEY "))",
 		relation, part_literal(part, partition_of(part->arguments)), prefix_literal(part), condition);
 }
 
@@ -176,14 +172,12 @@ bool part_select_keys(struct part *part, struct restore_plan *plan)
 
 /* ---------------------------------------------------------------- the target */
 
-/* A key's TTL follows the 16 bytes of its hash, as a little-endian number of milliseconds (catalog/kv_scan.h). */
 bool part_copy_ttls(struct part *part)
 {
-	return part_run(part, part->target, copy_text("CREATE TEMP TABLE ttls (key text, ttl interval)")) &&
+	return part_run(part, part->target, copy_text("CREATE TEMP TABLE ttls (key text, seconds numeric)")) &&
 		   part_copy(part, &part->scratch.server,
-					 format_text("COPY (SELECT key, (SELECT sum(get_byte(hash, 16 + i)::bigint << 8 * i) "
-								 "FROM generate_series(0, 7) AS i) * interval '1 ms' "
-								 "FROM %s AS t WHERE octet_length(hash) > 16) TO STDOUT",
+					 format_text("COPY (SELECT key, " TTL_SECONDS
+								 " FROM %s AS k WHERE octet_length(hash) > 16) TO STDOUT",
 								 part->source),
 					 part->target, copy_text("COPY pg_temp.ttls FROM STDIN"));
 }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "key_batches.h"
 #include "output.h"
 #include "part.h"
 #include "request.h"
@@ -85,19 +86,47 @@ static bool copy_rows(struct part *part)
 
 /* ---------------------------------------------------------------- changing the target */
 
+struct changes
+{
+	struct key_batches batches;
+	bool are_valid;
+};
+
+static void on_change(void *context, const PGresult *row)
+{
+	struct changes *changes = context;
+	const struct key_write write = {PQgetvalue(row, 0, 0), PQgetvalue(row, 0, 1),
+									PQgetisnull(row, 0, 2) ? NULL : PQgetvalue(row, 0, 2),
+									strtod(PQgetvalue(row, 0, 3), NULL)};
+
+	changes->are_valid = changes->are_valid && batches_add(&changes->batches, &write);
+}
+
 static bool write_keys(struct part *part)
 {
-	const char *schema = part->target->schema;
+	struct changes changes = {.are_valid = true};
+	const struct statement list = {
+		.query = {.text = part_format(
+					  part,
+					  "SELECT partition, key, w.value, t.seconds FROM %s AS c LEFT JOIN pg_temp.wanted AS w "
+					  "USING (partition, key) LEFT JOIN pg_temp.ttls AS t USING (key) ORDER BY key USING ~<~",
+					  part->changes),
+				  .on_row = on_change,
+				  .context = &changes},
+		.is_verbatim = true,
+		.no_limit = true,
+		.in_transaction = true,
+		.keeps_interrupt = true};
+	enum exit_status status = EXIT_NOT_DONE;
 
-	return part_copy_ttls(part) &&
-		   part_commit(
-			   part,
-			   format_text("SELECT count(CASE action WHEN 'delete' THEN %s.paxos_delete(key, partition => "
-						   "partition)::text "
-						   "ELSE %s.paxos_put(key, w.value, ttl => t.ttl, partition => partition)::text END) "
-						   "FROM (SELECT * FROM %s AS c ORDER BY key) AS c LEFT JOIN pg_temp.wanted "
-						   "AS w USING (partition, key) LEFT JOIN pg_temp.ttls AS t USING (key)",
-						   schema, schema, part->changes));
+	/* The batches can continue on another node, which part_configure() has not prepared. */
+	connection_set(part->target, "client_encoding", "UTF8");
+	if (part_copy_ttls(part) && batches_begin(&changes.batches, part->target, timeout_of(part->arguments)) &&
+		ask_status(part->target, &list, timeout_of(part->arguments)) == EXIT_DONE && changes.are_valid)
+		status = batches_write(&changes.batches);
+	batches_free(&changes.batches);
+	part->is_unknown = status == EXIT_UNKNOWN;
+	return status == EXIT_DONE;
 }
 
 /* Triggers and constraints run as the role that writes, so the table's owner must gain no privileges by that. */
@@ -232,7 +261,7 @@ enum exit_status restore_part(struct session *session, const struct arguments *a
 	done = check_options(arguments) && connect_to_target(&part, &session->connection) &&
 		   plan_restore(&plan, arguments) && choose_shard(arguments, &plan) &&
 		   part_select_keys(&part, &plan) && bring_back(&part, session, describe_point(&part, &plan));
-	if (part.is_unknown)
+	if (part.is_unknown && part.fills_table)
 		complain("some or all of the changes may have been made\nHINT:  Run the same command again. It "
 				 "writes only what still differs.");
 	PQfinish(part.given.server);

@@ -80,11 +80,16 @@ static pid_t start_program(const struct scratch *scratch, const char **words)
 	return child;
 }
 
+const char *temporary_directory(void)
+{
+	const char *directory = getenv("TMPDIR");
+
+	return directory != NULL && directory[0] == '/' ? directory : "/var/tmp";
+}
+
 static bool make_directory(struct scratch *scratch)
 {
-	const char *parent = getenv("TMPDIR");
-	char *directory =
-		format_text("%s/paxosctl.XXXXXX", parent != NULL && parent[0] == '/' ? parent : "/var/tmp");
+	char *directory = format_text("%s/paxosctl.XXXXXX", temporary_directory());
 
 	if (geteuid() == 0)
 		complain("cannot start a temporary server as root\nHINT:  Run paxosctl as another user, such as "

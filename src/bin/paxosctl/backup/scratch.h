@@ -30,4 +30,7 @@ bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan);
 /* Stops the server and removes its files. */
 void scratch_remove(struct scratch *scratch);
 
+/* Returns $TMPDIR, or else a directory that is meant for large files. */
+const char *temporary_directory(void);
+
 #endif /* SCRATCH_H */
