@@ -186,10 +186,12 @@ bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan)
 	if (restored)
 	{
 		char *host = escape_quotes(scratch->directory, '\'');
+		char *settings = escape_quotes(DIRECT_OPTIONS, '\'');
 
 		arguments.option[OPTION_DBNAME] = scratch->conninfo =
 			format_text("host='%s' port=5432 dbname=postgres user=postgres client_encoding=UTF8 options='%s'",
-						host, DIRECT_OPTIONS);
+						host, settings);
+		free(settings);
 		free(host);
 	}
 	scratch->is_set_up = restored && start_server(scratch) && connection_prepare(&connection, &arguments) &&
