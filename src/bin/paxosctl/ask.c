@@ -158,8 +158,10 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 	struct connection *connection = attempts->connection;
 	struct query query = attempts->statement->query;
 	struct seen seen = {&attempts->statement->query, 0};
-	char *text =
-		attempts->statement->is_verbatim ? copy_text(query.text) : connection_qualify(connection, query.text);
+	const char *given = attempts->uncertain && attempts->statement->retry_text != NULL
+							? attempts->statement->retry_text
+							: query.text;
+	char *text = attempts->statement->is_verbatim ? copy_text(given) : connection_qualify(connection, given);
 	PGresult *result = NULL;
 	enum verdict verdict;
 	enum wake wake;

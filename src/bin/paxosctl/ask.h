@@ -23,7 +23,8 @@ enum effect
 
 struct statement
 {
-	struct query query; /* "@" in its text is the schema of the functions */
+	struct query query;     /* "@" in its text is the schema of the functions */
+	const char *retry_text; /* if set, it replaces that text once an attempt may have been applied */
 	enum effect effect;
 	const char *request_id;
 	char *random_id;  /* the buffer of request_id if paxosctl has made it up; a server's ID may replace it */

@@ -24,11 +24,11 @@ sub count { my ($id) = @_; return $cluster->query($id // 1, "SELECT count(*) FRO
 sub imported { return $cluster->query(1, "SELECT key, encode(convert_to(value, 'UTF8'), 'hex') FROM paxos_prefix('in/')"); }
 sub forget { return $cluster->query(1, "SELECT paxos_delete_prefix('in/')"); }
 
-# An export of etcd with 400 small keys, and then these pairs.
+# An export of etcd with 1,500 small keys, and then these pairs.
 sub etcd_export
 {
 	my (@pairs) = @_;
-	my @items = map { sprintf '{"key": "%s", "value": "%s"}', map { encode_base64($_, '') } @$_ } (map { [ "in/$_", $_ ] } 1 .. 400), @pairs;
+	my @items = map { sprintf '{"key": "%s", "value": "%s"}', map { encode_base64($_, '') } @$_ } (map { [ "in/$_", $_ ] } 1 .. 1500), @pairs;
 	return sprintf '{"header": {}, "kvs": [%s], "count": %d}', join(', ', @items), scalar @items;
 }
 
@@ -154,12 +154,12 @@ forget();
 
 my $large = etcd_export([ $longest, '' ], [ 'in/largest', 'x' x ((256 << 10) - 600) ], map { [ "in/large $_", 'x' x 100_000 ] } 1 .. 3);
 $cluster->query(1, "SELECT paxos_set_quota('default', max_keys => 100)");
-like(run_import($large), qr/^2\|.*quota.*stopped after 0 of 405 keys/s, 'the exit status is 2 if the first batch is refused');
-$cluster->query(1, "SELECT paxos_set_quota('default', max_keys => 300)");
-like(run_import($large), qr/^3\|.*quota.*stopped after 190 of 405 keys, at the batch that begins with key "in\/191"\n.*was not written/s,
+like(run_import($large), qr/^2\|.*quota.*stopped after 0 of 1505 keys/s, 'the exit status is 2 if the first batch is refused');
+$cluster->query(1, "SELECT paxos_set_quota('default', max_keys => 1200)");
+like(run_import($large), qr/^3\|.*quota.*stopped after 1000 of 1505 keys, at the batch that begins with key "in\/1001"\n.*was not written/s,
 	'an interrupted import says where it has stopped');
 $cluster->query(1, "SELECT paxos_drop_quota('default')");
-is(run_import($large) . count(), "0||paxosctl: keys imported: 405\n405", '... and can be run again, with more than fits into one write');
+is(run_import($large) . count(), "0||paxosctl: keys imported: 1505\n1505", '... and can be run again, with more than fits into one write');
 
 my $leader = $cluster->leader;
 my ($follower, $other) = grep { $_ != $leader } $cluster->ids;
@@ -181,16 +181,16 @@ my $run = stuck_import($follower);
 $run->{handle}->signal('INT');
 $cluster->wait_for('the cancellation', sub { $cluster->query($follower, q{SELECT count(*) FROM pg_stat_activity WHERE query ~ '^SELECT outcome'}) });
 $cluster->resume($follower);
-like(join('|', PaxosKV::Ctl::finish($run), count()), qr/^3\|.*stopped after 190 of 400 keys.*\|190\z/s, 'Ctrl-C stops an import, and settles its last batch');
+like(join('|', PaxosKV::Ctl::finish($run), count()), qr/^3\|.*stopped after 1000 of 1500 keys.*\|1000\z/s, 'Ctrl-C stops an import, and settles its last batch');
 
 $run = stuck_import($follower);
 $cluster->kill($follower);
-like(join('|', PaxosKV::Ctl::finish($run)), qr/^3\|.*stopped after 0 of 400 keys.*not known whether/s, 'an unknown outcome is reported as such');
+like(join('|', PaxosKV::Ctl::finish($run)), qr/^3\|.*stopped after 0 of 1500 keys.*not known whether/s, 'an unknown outcome is reported as such');
 $cluster->start($follower);
 
 $run = stuck_import($leader, $other);
 $cluster->kill($leader);
-is(join('|', PaxosKV::Ctl::finish($run)), "0||paxosctl: keys imported: 400\n", 'an import survives the loss of the leader');
-is($cluster->query($other, "SELECT count(*) FROM paxos_prefix('in/') WHERE revision = create_revision"), 400, '... and writes each key once');
+is(join('|', PaxosKV::Ctl::finish($run)), "0||paxosctl: keys imported: 1500\n", 'an import survives the loss of the leader');
+is($cluster->query($other, "SELECT count(*) FROM paxos_prefix('in/') WHERE revision = create_revision"), 1500, '... and writes each key once');
 
 done_testing();

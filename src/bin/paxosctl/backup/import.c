@@ -160,7 +160,7 @@ static bool read_consul(struct import *import, const json_t *items)
 		const char *key = text_of(item, "key");
 
 		/* The flags tell it from an array of etcd's keys, which are encoded. */
-		if (key == NULL || !has_member(item, "flags"))
+		if (key == NULL || json_object_get(item, "flags") == NULL)
 			return json_file_reject(
 				&import->file, "an element of the array lacks Consul's \"key\" or \"flags\"" FORMATS_HINT);
 		import->flagged += number_of(item, "flags") != 0;

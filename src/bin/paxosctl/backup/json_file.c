@@ -26,7 +26,7 @@ bool json_file_open(struct json_file *file, const char *path)
 		((first = getc(file->stream)) == EOF && ferror(file->stream)) ||
 		(file->to_utf8 = iconv_open("UTF-8", first >= 0xFE ? "UTF-16" : "UTF-8")) == (iconv_t) -1)
 	{
-		complain("could not read file \"%s\": %s", path, strerror(errno));
+		complain("could not read file \"%s\": %s", path, interrupt_came() ? "canceled" : strerror(errno));
 		if (file->stream != NULL && !is_stdin)
 			fclose(file->stream);
 		return false;

@@ -17,11 +17,12 @@
 #include "scratch.h"
 #include "terminal.h"
 
-/* A request ID remembers only about 198 results.  The retry of a larger batch would fail with 40003, even though it was applied. */
-#define BATCH_KEYS_MAX 190
+#define BATCH_KEYS_MAX 1000
 /* Upper bounds for what a command takes in addition to its partitions, keys and values (command/command.h). */
 #define COMMAND_OVERHEAD 512
 #define OPERATION_OVERHEAD 32
+
+#define TXN "@paxos_txn('[]'::pg_catalog.jsonb, $1::pg_catalog.jsonb, '[]'::pg_catalog.jsonb, $2)"
 
 bool reject_key(const char *key, const char *problem)
 {
@@ -105,13 +106,14 @@ bool batches_add(struct key_batches *batches, const struct key_write *write)
 
 static enum exit_status write_batch(struct key_batches *batches, const char *operations)
 {
-	struct statement txn = {.query = {"SELECT FROM @paxos_txn('[]'::pg_catalog.jsonb, $1::pg_catalog.jsonb, "
-									  "'[]'::pg_catalog.jsonb, $2)",
-									  {operations},
-									  2},
-							.effect = EFFECT_WRITE,
-							.is_part = true,
-							.keeps_interrupt = true};
+	struct statement txn = {
+		.query = {"SELECT FROM " TXN, {operations}, 2},
+		/* A request ID cannot remember this many results, so repeating a batch that was applied would fail with 40003. */
+		.retry_text =
+			"SELECT " TXN " IS NULL FROM @paxos_outcome($2, false) WHERE NOT outcome" IS "'applied'",
+		.effect = EFFECT_WRITE,
+		.is_part = true,
+		.keeps_interrupt = true};
 
 	if (interrupt_came())
 		return EXIT_NOT_DONE;
