@@ -79,10 +79,11 @@ ALTER ROLE mover SET paxoskv.in_transaction = 'error';
 ALTER ROLE mover SET paxoskv.read_consistency = 'local'
 SQL
 my $first = PaxosKV::Ctl->new($cluster, 1);
+my (undef, $usual) = $ctl->run('export', '-');
 {
 	local $ENV{PGCLIENTENCODING} = 'LATIN1';
 	my (undef, $export) = $first->run('-U', 'mover', 'export', '-');
-	is($export, ($ctl->run('export', '-'))[1], "neither a role's defaults nor the client encoding change an export");
+	is($export, $usual, "neither a role's defaults nor the client encoding change an export");
 	$first->run_with($export, '-U', 'mover', 'import', '-', '--partition', 'moved');
 	is(exported('--partition', 'moved'), exported(), '... or an import');
 }
