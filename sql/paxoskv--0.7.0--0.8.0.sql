@@ -153,6 +153,138 @@ COMMENT ON FUNCTION paxoskv.restore_configuration(bigint) IS 'asks the nodes to 
 COMMENT ON COLUMN paxoskv.shared_configuration.rules IS 'lines of pg_hba.conf, in order, and then those of pg_ident.conf after the word "map"';
 REVOKE ALL ON FUNCTION paxoskv.configure(text[], text[], bigint, boolean), paxoskv.restore_configuration(bigint) FROM PUBLIC;
 
+-- ---------------------------------------------------------------- locks that belong to a lease, and consistent points of watches
+
+CREATE FUNCTION @extschema@.paxos_lease_lock(lease bigint, name text, max_wait interval DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_lease_lock'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_lease_try_lock(lease bigint, name text)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_lease_try_lock'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_lease_unlock(lease bigint, name text)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_lease_unlock'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval) IS
+	'acquires a lock for a lease and returns its fencing token; after max_wait, returns NULL and keeps its place in the queue';
+COMMENT ON FUNCTION @extschema@.paxos_lease_try_lock(bigint, text) IS
+	'acquires a lock for a lease if it is free and returns its fencing token, or NULL otherwise';
+COMMENT ON FUNCTION @extschema@.paxos_lease_unlock(bigint, text) IS
+	'releases the lock of a lease, or its place in the queue, and returns true if it had one';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval), @extschema@.paxos_lease_try_lock(bigint, text),
+	@extschema@.paxos_lease_unlock(bigint, text) FROM PUBLIC;
+
+CREATE OR REPLACE VIEW paxoskv.leases WITH (security_barrier) AS
+SELECT l.create_revision AS lease,
+	pg_catalog.split_part(coalesce(p.value, l.value), ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
+	nullif(pg_catalog.split_part(coalesce(p.value, l.value), ' ', 2), '0')::pg_catalog.int4 AS node_id,
+	n.lock,
+	(SELECT pg_catalog.count(*) FILTER (WHERE a.revision OPERATOR(pg_catalog.=) (
+			SELECT k.revision
+			FROM paxoskv.kv AS k, (SELECT pg_catalog.split_part(a.value, ':', 1)::pg_catalog.int4,
+				pg_catalog.convert_to(pg_catalog.regexp_replace(a.value, '^[0-9]+:', ''), 'UTF8')) AS v (length, bytes)
+			WHERE k.partition OPERATOR(pg_catalog.=) pg_catalog.convert_from(pg_catalog.substr(v.bytes, 1, v.length), 'UTF8') COLLATE pg_catalog."default"
+				AND k.key OPERATOR(pg_catalog.=)
+					pg_catalog.convert_from(pg_catalog.substr(v.bytes, v.length OPERATOR(pg_catalog.+) 1), 'UTF8') COLLATE pg_catalog."default"))
+		FROM paxoskv.kv AS a
+		WHERE a.partition OPERATOR(pg_catalog.=) l.partition AND NOT pg_catalog.starts_with(a.value, '14:paxoskv:leases')
+			AND a.key OPERATOR(pg_catalog.~>=~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
+			AND a.key OPERATOR(pg_catalog.~<~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
+	l.written_at AS renewed_at
+FROM paxoskv.kv AS l
+	CROSS JOIN pg_catalog.substring(l.value, '^0 0 (.*)$') AS n (lock)
+	LEFT JOIN paxoskv.kv AS p ON p.partition OPERATOR(pg_catalog.=) l.partition
+		AND p.key OPERATOR(pg_catalog.=) pg_catalog.concat(
+			'lock/', pg_catalog.octet_length(n.lock), '/', n.lock, '/', pg_catalog.substr(l.key, 7))
+WHERE l.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
+	AND l.key OPERATOR(pg_catalog.~>=~) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.~<~) 'lease0'::pg_catalog.text
+	AND (n.lock IS NULL OR paxoskv.may_read('paxoskv:locks', n.lock));
+
+CREATE OR REPLACE VIEW paxoskv.locks WITH (security_barrier) AS
+SELECT n.name, p.create_revision AS token,
+	p.create_revision OPERATOR(pg_catalog.=) pg_catalog.min(p.create_revision) OVER (PARTITION BY n.name) AS held,
+	nullif(pg_catalog.split_part(t.terms, ' ', 2), '0')::pg_catalog.int4 AS node_id,
+	pg_catalog.split_part(t.terms, ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
+	l.create_revision AS lease
+FROM paxoskv.kv AS p
+	CROSS JOIN pg_catalog.substring(p.key, '^lock/[0-9]+/(.*)/') AS n (name)
+	JOIN paxoskv.kv AS l ON l.partition OPERATOR(pg_catalog.=) p.partition
+		AND l.key OPERATOR(pg_catalog.=) pg_catalog.concat('lease/', pg_catalog.right(p.key, 33))
+	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.starts_with(l.value, '0 0 ') THEN p.value ELSE l.value END) AS t (terms)
+WHERE p.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
+	AND p.key OPERATOR(pg_catalog.~>=~) 'lock/'::pg_catalog.text AND p.key OPERATOR(pg_catalog.~<~) 'lock0'::pg_catalog.text
+	AND paxoskv.may_read('paxoskv:locks', n.name);
+
+COMMENT ON COLUMN paxoskv.leases.lock IS 'name of the lock, if the lease was created by paxos_lock() or paxos_try_lock()';
+COMMENT ON COLUMN paxoskv.locks.token IS 'fencing token, which increases with each holder; it can be used in place of the lease';
+COMMENT ON COLUMN paxoskv.locks.lease IS 'the lease that owns the lock';
+
+ALTER FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) RENAME TO paxos_old_watch;
+ALTER FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) RENAME TO paxos_old_watch_stream;
+
+CREATE FUNCTION @extschema@.paxos_watch(
+	after_revision bigint DEFAULT NULL, prefix text DEFAULT '', max_wait interval DEFAULT '30 s',
+	partition text DEFAULT 'default', consistency text DEFAULT NULL,
+	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint,
+	OUT consistent boolean)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_watch'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) IS
+	'returns the changes to keys after a revision, waiting for the first; pass the last "seen" to the next call';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) FROM PUBLIC;
+
+CREATE FUNCTION @extschema@.paxos_watch_stream(
+	after_revision bigint DEFAULT NULL, prefixes text[] DEFAULT '{""}', max_wait interval DEFAULT '30 s',
+	partition text DEFAULT 'default', consistency text DEFAULT NULL,
+	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint,
+	OUT consistent boolean)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_watch_stream'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) IS
+	'sends each change to keys after a revision to the client as it happens; pass the last "seen" to resume';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) FROM PUBLIC;
+
+-- Each new function goes to the roles that may call its older form.
+DO $$
+DECLARE
+	statement pg_catalog.text;
+BEGIN
+	FOR statement IN
+		SELECT pg_catalog.concat('GRANT EXECUTE ON FUNCTION ', f.newer::pg_catalog.regprocedure, ' TO ',
+			CASE WHEN a.grantee OPERATOR(pg_catalog.=) 0::pg_catalog.oid THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::pg_catalog.text END,
+			CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' END)
+		FROM (VALUES
+			('@extschema@.paxos_old_watch(bigint, text, interval, text, text)', '@extschema@.paxos_watch(bigint, text, interval, text, text)'),
+			('@extschema@.paxos_old_watch_stream(bigint, text[], interval, text, text)',
+				'@extschema@.paxos_watch_stream(bigint, text[], interval, text, text)'),
+			('@extschema@.paxos_lock(text, interval)', '@extschema@.paxos_lease_lock(bigint, text, interval)'),
+			('@extschema@.paxos_try_lock(text, interval)', '@extschema@.paxos_lease_try_lock(bigint, text)'),
+			('@extschema@.paxos_unlock(text)', '@extschema@.paxos_lease_unlock(bigint, text)')) AS f (older, newer),
+			pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS a
+		WHERE p.oid OPERATOR(pg_catalog.=) f.older::pg_catalog.regprocedure::pg_catalog.oid
+	LOOP
+		EXECUTE statement;
+	END LOOP;
+END
+$$;
+
+DROP FUNCTION @extschema@.paxos_old_watch(bigint, text, interval, text, text),
+	@extschema@.paxos_old_watch_stream(bigint, text[], interval, text, text);
+GRANT EXECUTE ON FUNCTION @extschema@.paxos_lease(interval, text), @extschema@.paxos_request_id(), @extschema@.paxos_request_id(boolean)
+	TO paxoskv_locker;
+
 -- ---------------------------------------------------------------- other changes
 
 COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node is the primary of physical mode, and accepts writes';

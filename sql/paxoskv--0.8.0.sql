@@ -1184,7 +1184,8 @@ REVOKE ALL ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) FROM 
 CREATE FUNCTION @extschema@.paxos_watch(
 	after_revision bigint DEFAULT NULL, prefix text DEFAULT '', max_wait interval DEFAULT '30 s',
 	partition text DEFAULT 'default', consistency text DEFAULT NULL,
-	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint)
+	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint,
+	OUT consistent boolean)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'paxos_watch'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -1197,7 +1198,8 @@ REVOKE ALL ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, tex
 CREATE FUNCTION @extschema@.paxos_watch_stream(
 	after_revision bigint DEFAULT NULL, prefixes text[] DEFAULT '{""}', max_wait interval DEFAULT '30 s',
 	partition text DEFAULT 'default', consistency text DEFAULT NULL,
-	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint)
+	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint,
+	OUT consistent boolean)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'paxos_watch_stream'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -1282,6 +1284,31 @@ COMMENT ON FUNCTION @extschema@.paxos_try_lock(text, interval) IS
 COMMENT ON FUNCTION @extschema@.paxos_unlock(text) IS
 	'releases a lock and returns true if this connection had acquired it';
 
+CREATE FUNCTION @extschema@.paxos_lease_lock(lease bigint, name text, max_wait interval DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_lease_lock'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_lease_try_lock(lease bigint, name text)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_lease_try_lock'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_lease_unlock(lease bigint, name text)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_lease_unlock'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval) IS
+	'acquires a lock for a lease and returns its fencing token; after max_wait, returns NULL and keeps its place in the queue';
+COMMENT ON FUNCTION @extschema@.paxos_lease_try_lock(bigint, text) IS
+	'acquires a lock for a lease if it is free and returns its fencing token, or NULL otherwise';
+COMMENT ON FUNCTION @extschema@.paxos_lease_unlock(bigint, text) IS
+	'releases the lock of a lease, or its place in the queue, and returns true if it had one';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval), @extschema@.paxos_lease_try_lock(bigint, text),
+	@extschema@.paxos_lease_unlock(bigint, text) FROM PUBLIC;
+
 -- command/leases.h says what the rows are made of.  The index cannot be used with the collation that convert_from() returns.
 CREATE VIEW paxoskv.leases WITH (security_barrier) AS
 SELECT l.create_revision AS lease,
@@ -1296,7 +1323,7 @@ SELECT l.create_revision AS lease,
 				AND k.key OPERATOR(pg_catalog.=)
 					pg_catalog.convert_from(pg_catalog.substr(v.bytes, v.length OPERATOR(pg_catalog.+) 1), 'UTF8') COLLATE pg_catalog."default"))
 		FROM paxoskv.kv AS a
-		WHERE a.partition OPERATOR(pg_catalog.=) l.partition
+		WHERE a.partition OPERATOR(pg_catalog.=) l.partition AND NOT pg_catalog.starts_with(a.value, '14:paxoskv:leases')
 			AND a.key OPERATOR(pg_catalog.~>=~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
 			AND a.key OPERATOR(pg_catalog.~<~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
 	l.written_at AS renewed_at
@@ -1309,23 +1336,33 @@ WHERE l.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
 	AND l.key OPERATOR(pg_catalog.~>=~) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.~<~) 'lease0'::pg_catalog.text
 	AND (n.lock IS NULL OR paxoskv.may_read('paxoskv:locks', n.lock));
 
-CREATE VIEW paxoskv.locks AS
-SELECT l.lock AS name, l.lease AS token,
-	l.lease OPERATOR(pg_catalog.=) pg_catalog.min(l.lease) OVER (PARTITION BY l.lock) AS held, l.node_id, l.ttl
-FROM paxoskv.leases AS l
-WHERE l.lock IS NOT NULL;
+CREATE VIEW paxoskv.locks WITH (security_barrier) AS
+SELECT n.name, p.create_revision AS token,
+	p.create_revision OPERATOR(pg_catalog.=) pg_catalog.min(p.create_revision) OVER (PARTITION BY n.name) AS held,
+	nullif(pg_catalog.split_part(t.terms, ' ', 2), '0')::pg_catalog.int4 AS node_id,
+	pg_catalog.split_part(t.terms, ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
+	l.create_revision AS lease
+FROM paxoskv.kv AS p
+	CROSS JOIN pg_catalog.substring(p.key, '^lock/[0-9]+/(.*)/') AS n (name)
+	JOIN paxoskv.kv AS l ON l.partition OPERATOR(pg_catalog.=) p.partition
+		AND l.key OPERATOR(pg_catalog.=) pg_catalog.concat('lease/', pg_catalog.right(p.key, 33))
+	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.starts_with(l.value, '0 0 ') THEN p.value ELSE l.value END) AS t (terms)
+WHERE p.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
+	AND p.key OPERATOR(pg_catalog.~>=~) 'lock/'::pg_catalog.text AND p.key OPERATOR(pg_catalog.~<~) 'lock0'::pg_catalog.text
+	AND paxoskv.may_read('paxoskv:locks', n.name);
 
 COMMENT ON VIEW paxoskv.leases IS 'active leases';
 COMMENT ON COLUMN paxoskv.leases.lease IS 'lease number, as returned by paxos_lease()';
 COMMENT ON COLUMN paxoskv.leases.ttl IS 'minimum lifetime after each renewal';
 COMMENT ON COLUMN paxoskv.leases.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
-COMMENT ON COLUMN paxoskv.leases.lock IS 'name of the lock, if the lease belongs to one';
+COMMENT ON COLUMN paxoskv.leases.lock IS 'name of the lock, if the lease was created by paxos_lock() or paxos_try_lock()';
 COMMENT ON COLUMN paxoskv.leases.keys IS 'number of keys that are attached to the lease';
 COMMENT ON COLUMN paxoskv.leases.renewed_at IS
 	'time of the last renewal, by the renewing node''s clock; leases tied to connections are renewed per node';
 COMMENT ON VIEW paxoskv.locks IS 'holders of and waiters for cluster-wide locks';
 COMMENT ON COLUMN paxoskv.locks.name IS 'lock name, as passed to paxos_lock()';
-COMMENT ON COLUMN paxoskv.locks.token IS 'fencing token, which increases with each holder; also a lease number';
+COMMENT ON COLUMN paxoskv.locks.token IS 'fencing token, which increases with each holder; it can be used in place of the lease';
+COMMENT ON COLUMN paxoskv.locks.lease IS 'the lease that owns the lock';
 COMMENT ON COLUMN paxoskv.locks.held IS 'true for the holder, false for a waiter';
 COMMENT ON COLUMN paxoskv.locks.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
 COMMENT ON COLUMN paxoskv.locks.ttl IS 'minimum lifetime after each renewal';
@@ -2241,7 +2278,8 @@ BEGIN
 				paxos_txn, paxos_delete, paxos_delete_prefix, paxos_delete_range, paxos_outcome, paxos_execute, paxos_lease,
 				paxos_lease_put, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_increment, paxos_request_id}'),
 		('paxoskv_locker', 'paxoskv: takes locks', '{}',
-			'{paxos_lock, paxos_try_lock, paxos_unlock, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_sync}'),
+			'{paxos_lock, paxos_try_lock, paxos_unlock, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_sync,
+				paxos_lease, paxos_lease_lock, paxos_lease_try_lock, paxos_lease_unlock, paxos_request_id}'),
 		('paxoskv_monitor', 'paxoskv: sees status and statistics', '{pg_monitor}', '{paxos_sync}'),
 		('paxoskv_backup', 'paxoskv: takes backups and archives the log', '{}', '{}'),
 		('paxoskv_admin', 'paxoskv: manages grants, quotas and members, and can use all keys',

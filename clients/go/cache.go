@@ -2,11 +2,12 @@ package paxoskv
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -15,34 +16,29 @@ type Cache struct {
 	client    *Client
 	partition string
 	prefixes  []string
-	seen      *int64 // belongs to the watching goroutine
-	current   atomic.Bool
 	running   context.Context
 	end       context.CancelCauseFunc
 
-	mutex   sync.RWMutex // protects the following
-	keys    map[string]string
-	changed chan struct{} // is closed and replaced by each change
+	mutex     sync.RWMutex // protects the following
+	keys      map[string]string
+	revision  int64
+	confirmed time.Time
+	changed   chan struct{}                    // is closed and replaced at each consistent point
+	unread    map[*map[string]*string]struct{} // what each reader of Changes has not been told yet
 }
 
 // Cache returns a copy of the partition's keys with these prefixes, as soon as it is complete.
 // The context limits only that wait.
 func (c *Client) Cache(ctx context.Context, partition string, prefixes ...string) (*Cache, error) {
-	ready := make(chan struct{})
-	cache := &Cache{client: c, partition: partition, prefixes: append([]string{}, prefixes...), changed: ready}
+	cache := &Cache{client: c, partition: partition, prefixes: slices.Clone(prefixes), keys: map[string]string{},
+		changed: make(chan struct{}), unread: map[*map[string]*string]struct{}{}}
 	cache.running, cache.end = context.WithCancelCause(c.open)
 	go cache.run()
-	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
-	defer cancel()
-	select {
-	case <-ready:
-		return cache, nil
-	case <-cache.running.Done():
-		return nil, cache.Err()
-	case <-ctx.Done():
+	if err := cache.WaitFor(ctx, 1); err != nil {
 		cache.Close()
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+		return nil, err
 	}
+	return cache, nil
 }
 
 // Get returns a key's value, and whether it exists.
@@ -55,17 +51,78 @@ func (c *Cache) Get(key string) (string, bool) {
 
 // Snapshot returns a copy of all keys.
 func (c *Cache) Snapshot() map[string]string {
-	keys, _ := c.snapshot()
-	return keys
+	c.mutex.RLock()
+	defer c.mutex.RUnlock()
+	return maps.Clone(c.keys)
 }
 
-// Snapshots yields a snapshot now and after each change, until the context or the cache ends.
-// A slow reader skips to the latest.
-func (c *Cache) Snapshots(ctx context.Context) iter.Seq[map[string]string] {
-	return func(yield func(map[string]string) bool) {
-		for ctx.Err() == nil && c.Err() == nil {
-			keys, changed := c.snapshot()
-			if !yield(keys) {
+// Revision returns the revision of the copy.
+func (c *Cache) Revision() int64 {
+	revision, _ := c.state()
+	return revision
+}
+
+// Current returns whether a node with a majority has recently confirmed the copy.  It reads the clock, so it is right even after a pause.
+func (c *Cache) Current() bool {
+	c.mutex.RLock()
+	defer c.mutex.RUnlock()
+	return c.Err() == nil && time.Since(c.confirmed) < 2*c.client.options.NodeTimeout
+}
+
+// WaitFor waits until the copy has that revision.
+func (c *Cache) WaitFor(ctx context.Context, revision int64) error {
+	ctx, cancel := context.WithTimeout(ctx, c.client.options.Timeout)
+	defer cancel()
+	for reached, changed := c.state(); reached < revision; reached, changed = c.state() {
+		select {
+		case <-changed:
+		case <-c.running.Done():
+			return c.Err()
+		case <-ctx.Done():
+			return fmt.Errorf("%w: the cache has not reached revision %d: %w", ErrUnavailable, revision, ctx.Err())
+		}
+	}
+	return nil
+}
+
+// Sync waits until the copy has all writes that have been acknowledged.
+func (c *Cache) Sync(ctx context.Context) error {
+	revision := c.Revision()
+	err := c.watch(revision, func() {}).follow(ctx, true, func(changes Changes, _ time.Time) bool {
+		if changes.Reset {
+			revision = changes.Revision
+		} else if len(changes.Events) > 0 {
+			revision = changes.Events[len(changes.Events)-1].Revision
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	return c.WaitFor(ctx, revision)
+}
+
+// Changes yields all keys, and then those that have changed since, with nil for a deleted one, until the context or the cache ends.
+func (c *Cache) Changes(ctx context.Context) iter.Seq[map[string]*string] {
+	return func(yield func(map[string]*string) bool) {
+		unread := map[string]*string{}
+		c.mutex.Lock()
+		for key, value := range c.keys {
+			unread[key] = &value
+		}
+		c.unread[&unread] = struct{}{}
+		c.mutex.Unlock()
+		defer func() {
+			c.mutex.Lock()
+			defer c.mutex.Unlock()
+			delete(c.unread, &unread)
+		}()
+		for isFirst := true; ctx.Err() == nil && c.Err() == nil; isFirst = false {
+			c.mutex.Lock()
+			news, changed := unread, c.changed
+			unread = map[string]*string{}
+			c.mutex.Unlock()
+			if (isFirst || len(news) > 0) && !yield(news) {
 				return
 			}
 			select {
@@ -77,8 +134,16 @@ func (c *Cache) Snapshots(ctx context.Context) iter.Seq[map[string]string] {
 	}
 }
 
-// Current is false while the watch is interrupted, and once it has ended.
-func (c *Cache) Current() bool { return c.current.Load() }
+// Snapshots yields a snapshot now and after each change, until the context or the cache ends.  A slow reader skips to the latest.
+func (c *Cache) Snapshots(ctx context.Context) iter.Seq[map[string]string] {
+	return func(yield func(map[string]string) bool) {
+		for range c.Changes(ctx) {
+			if !yield(c.Snapshot()) {
+				return
+			}
+		}
+	}
+}
 
 // Err returns why the cache has ended, or nil if it has not.
 func (c *Cache) Err() error { return context.Cause(c.running) }
@@ -86,74 +151,55 @@ func (c *Cache) Err() error { return context.Cause(c.running) }
 // Close ends the watch.
 func (c *Cache) Close() { c.end(nil) }
 
-func (c *Cache) snapshot() (map[string]string, <-chan struct{}) {
+func (c *Cache) state() (int64, <-chan struct{}) {
 	c.mutex.RLock()
 	defer c.mutex.RUnlock()
-	return maps.Clone(c.keys), c.changed
+	return c.revision, c.changed
+}
+
+func (c *Cache) watch(after int64, interrupted func()) *watch {
+	return &watch{client: c.client, after: after, partition: c.partition, prefixes: c.prefixes, interrupted: interrupted}
 }
 
 func (c *Cache) run() {
-	for ok := true; ok; ok = sleep(c.running, 50*time.Millisecond) {
-		err := c.client.retry(c.running, c.client.options.NodeTimeout, c.follow)
-		if hasState(err, "22023") && c.seen != nil {
-			c.seen = nil // This cluster has not reached our revision.
-		} else if err != nil && c.Err() == nil {
-			c.client.options.Logger.Warn("paxoskv: a cache has ended", "error", err)
-			c.end(err)
-		}
+	err := c.watch(0, func() {
+		c.mutex.Lock()
+		defer c.mutex.Unlock()
+		c.confirmed = time.Time{}
+	}).follow(c.running, false, c.apply)
+	if c.Revision() > 0 && !errors.Is(err, ErrUnavailable) {
+		c.client.options.Logger.Warn("paxoskv: a cache has ended", "error", err)
 	}
+	c.end(err)
 }
 
-func (c *Cache) follow(ctx context.Context, conn *connection) error {
-	defer c.current.Store(false)
-	heartbeat := c.client.options.NodeTimeout
-	conn.alarm.Reset(2 * heartbeat)
-	sql := "SELECT kind, revision, key, value, seen FROM paxos_watch_stream($1, $2, $3, $4)"
-	rows, _ := conn.Query(ctx, sql, c.seen, c.prefixes, heartbeat, c.partition)
-	defer rows.Close()
-	isCleared, pending := false, map[string]*string{}
-	for rows.Next() {
-		conn.alarm.Reset(2 * heartbeat)
-		var kind string
-		var key, value *string
-		var revision, seen *int64
-		if err := rows.Scan(&kind, &revision, &key, &value, &seen); err != nil {
-			return err
-		}
-		switch kind {
-		case "clear":
-			isCleared, pending, c.seen = true, map[string]*string{}, nil
-		case "put":
-			pending[*key] = value
-		case "delete":
-			pending[*key] = nil
-		}
-		// Any other row is in the middle of a listing or a revision.
-		if seen != nil && (revision == nil || *seen >= *revision) {
-			c.seen = seen
-			c.current.Store(true)
-			if isCleared || len(pending) > 0 {
-				c.publish(isCleared, pending)
-			}
-			isCleared, pending = false, map[string]*string{}
-		}
-	}
-	return rows.Err()
-}
-
-func (c *Cache) publish(isCleared bool, changes map[string]*string) {
+func (c *Cache) apply(changes Changes, confirmed time.Time) bool {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if isCleared {
-		c.keys = make(map[string]string, len(changes))
-	}
-	for key, value := range changes {
-		if value == nil {
-			delete(c.keys, key)
-		} else {
+	set := func(key string, value *string) {
+		if delete(c.keys, key); value != nil {
 			c.keys[key] = *value
 		}
+		for unread := range c.unread {
+			(*unread)[key] = value
+		}
+	}
+	if changes.Reset {
+		for key := range c.keys {
+			set(key, nil)
+		}
+	}
+	for _, event := range changes.Events {
+		if value := event.Value; event.Kind == "put" {
+			set(event.Key, &value)
+		} else {
+			set(event.Key, nil)
+		}
+	}
+	if c.revision = changes.Revision; !confirmed.IsZero() {
+		c.confirmed = confirmed
 	}
 	close(c.changed)
 	c.changed = make(chan struct{})
+	return true
 }

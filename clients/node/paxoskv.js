@@ -1,252 +1,145 @@
-// The implementation of index.d.ts, which documents the interface, on node-postgres.
+// The calls of a client, on node-postgres.  index.d.ts documents them.
 'use strict';
 
-const { EventEmitter, once, setMaxListeners } = require('node:events');
-const timers = require('node:timers/promises');
-const pg = require('pg');
+const { Keeper, LEASE, LEASE_PUT, TRY_LOCK } = require('./leases');
+const { Nodes, Unavailable, UnknownOutcome, hasState } = require('./nodes');
+const { asBytes, asText, checkOptions, checkRead, checkWrite, checked, interval } = require('./statements');
+const { Cache, Watch } = require('./watches');
 
 /** @import * as api from './index' */
 
-// After these SQLSTATEs, as after a lost connection, a write may have been applied.
-const IN_DOUBT = ['08006', '08P01', '40003', '57P01', '57P02', '57P03'];
-// After these it was not, but another attempt may succeed.  A standby answers 25006 to a role that it does not relay.
-const REFUSED = ['25006', '40001', '53000', '53100', '55000', '57014', 'XX000', 'XX001'];
-// With shards, even a new request ID can have expired.  A write replaces it, unless an attempt is in doubt.
-const ID_EXPIRED = '72KV1';
-const RENEWALS_MAX = 10;
-// The limit on concurrent reads and writes, and on idle connections.
-const POOL_SIZE = 10;
-// A holder relies on this share of a TTL.  The rest allows for clock drift, and gives it time to stop.
-const SAFE_SHARE = 0.9;
 const DEFAULT_TTL = 10_000;
-// A longer timer would fire at once.
-const MAX_DELAY = 2 ** 31 - 1;
+// The caller's statement may have asked for other errors, as with NOWAIT.
+const PASSING_IN_SQL = ['40001', '57014'];
 
-class Unavailable extends Error {
-  name = 'Unavailable';
+/** @param {api.ReadOptions} options @param {string[]} allowed */
+function partitionOf(options, ...allowed) {
+  checkOptions(options, 'partition', 'signal', ...allowed);
+  return checked(options.partition ?? 'default');
 }
 
-class UnknownOutcome extends Error {
-  name = 'UnknownOutcome';
-
-  /** @param {string} requestId @param {unknown} cause */
-  constructor(requestId, cause) {
-    super(`the outcome of request ${requestId} is unknown`, { cause });
-    this.requestId = requestId;
-  }
+/** @param {Record<string, unknown>[]} elements @param {string} partition */
+function encode(elements, partition) {
+  const convert = (/** @type {[string, unknown]} */ [name, value]) => {
+    if (name === 'ttl' && typeof value === 'number') return [name, interval(value)];
+    return [name, value instanceof Uint8Array ? asText(value) : typeof value === 'bigint' ? String(value) : value];
+  };
+  const isOnKeys = (/** @type {object} */ element) => !('lock' in element) && ('op' in element || 'key' in element);
+  return JSON.stringify(elements.map((element) => ({ ...(isOnKeys(element) && { partition }), ...Object.fromEntries(Object.entries(element).map(convert)) })));
 }
 
-const now = () => performance.now();
-
-/** @type {(error: unknown, ...states: string[]) => boolean} */
-const hasState = (error, ...states) => error instanceof pg.DatabaseError && states.includes(error.code ?? '');
-
-/** Resolves to false if the signal is aborted. @type {(delay: number, signal: AbortSignal) => Promise<boolean>} */
-const sleep = (delay, signal) => timers.setTimeout(Math.max(delay, 0), true, { signal }).catch(() => false);
-
-/** Returns a controller that is aborted with any of the signals. @param {(AbortSignal | undefined)[]} signals */
-function dependent(...signals) {
-  const controller = new AbortController();
-  const abort = () => controller.abort();
-  for (const signal of signals) signal?.addEventListener('abort', abort);
-  controller.signal.addEventListener('abort', () => signals.forEach((s) => s?.removeEventListener('abort', abort)));
-  if (signals.some((signal) => signal?.aborted)) abort();
-  return controller;
+/** @param {string} text */
+function safeInteger(text) {
+  if (!Number.isSafeInteger(Number(text))) throw new RangeError(`the result ${text} is not a safe integer`);
+  return Number(text);
 }
 
-class Connection {
-  isBroken = false;
-  /** @type {NodeJS.Timeout | undefined} */
-  #alarm;
-
-  /** @param {string} url */
-  constructor(url) {
-    this.driver = new pg.Client({ connectionString: url });
-    this.driver.on('error', () => (this.isBroken = true));
-  }
-
-  async connect() {
-    await this.driver.connect().catch((error) => {
-      this.isBroken = true;
-      throw error;
-    });
-  }
-
-  /** @type {(sql: string, ...values: unknown[]) => Promise<any>} */
-  async value(sql, ...values) {
-    return (await this.driver.query({ text: sql, values, rowMode: 'array' })).rows[0]?.[0];
-  }
-
-  /** @param {unknown} error */
-  isInDoubt(error) {
-    if (this.isBroken || !(error instanceof pg.DatabaseError)) return this.isBroken;
-    // A wrong number of parameters is reported as 08P01 too.
-    return (hasState(error, ...IN_DOUBT) && error.routine !== 'exec_bind_message') || error.severity === 'FATAL';
-  }
-
-  /** Replaces the previous alarm. @param {number} delay */
-  setAlarm(delay) {
-    clearTimeout(this.#alarm);
-    if (delay <= MAX_DELAY) this.#alarm = setTimeout(() => this.interrupt('the node has not answered in time'), delay);
-  }
-
-  /** Makes the running statement fail.  A cancel request would need an answer from the server. @param {string} why */
-  interrupt(why) {
-    this.isBroken = true;
-    this.driver.connection.stream.destroy(new Error(why));
-  }
-
-  close() {
-    this.driver.end();
-    this.driver.connection.stream.destroy(); // A silent node would never close its side.
-  }
-}
-
-/** Keeps connections to one node, and moves on to the next when that fails. */
-class Nodes {
-  #urls;
-  #turn = 0;
-  /** @type {Connection[]} */
-  #idle = [];
-  #closer = new AbortController();
-  closed = this.#closer.signal;
-
-  /** @param {string[]} urls @param {api.Options} options */
-  constructor(urls, { timeout = 30_000, nodeTimeout = 3000, warn = console.warn }) {
-    this.#urls = [...urls];
-    this.warn = warn;
-    this.timeout = timeout;
-    this.nodeTimeout = nodeTimeout;
-    setMaxListeners(0, this.closed);
-  }
-
-  /**
-   * Tries one node after another, each for at most the limit, until the deadline or the signal.
-   * @template T
-   * @param {(connection: Connection) => Promise<T>} attempt
-   * @param {{ deadline?: number, limit?: number, signal?: AbortSignal }} [options]
-   */
-  async retry(attempt, { deadline = now() + this.timeout, limit = Infinity, signal } = {}) {
-    const stop = dependent(this.closed, signal);
-    let cause;
-    try {
-      for (let pause = 50; now() < deadline && !stop.signal.aborted; pause = Math.min(2 * pause, 400)) {
-        const turn = this.#turn;
-        const idle = this.#idle.pop();
-        const connection = idle ?? new Connection(this.#urls[turn % this.#urls.length]);
-        const interrupt = () => connection.interrupt('the call was canceled');
-        stop.signal.addEventListener('abort', interrupt);
-        connection.setAlarm(Math.min(deadline - now(), limit, this.nodeTimeout));
-        try {
-          if (!idle) await connection.connect();
-          return await attempt(connection);
-        } catch (error) {
-          if (!hasState(error, ...REFUSED) && !connection.isInDoubt(error)) throw error;
-          cause = error;
-          connection.isBroken = true;
-        } finally {
-          stop.signal.removeEventListener('abort', interrupt);
-          this.#giveBack(turn, connection);
-        }
-        if (stop.signal.aborted) break;
-        this.warn(`paxoskv: node ${(turn % this.#urls.length) + 1} of the list: ${cause}`);
-        this.#leave(turn);
-        await sleep(Math.min(pause, deadline - now()), stop.signal);
-      }
-    } finally {
-      stop.abort();
-    }
-    throw new Unavailable(this.closed.aborted ? 'the client is closed' : `no node is available: ${cause}`, { cause });
-  }
-
-  close() {
-    this.#closer.abort();
-    this.#leave(this.#turn);
-  }
-
-  /** @param {number} turn @param {Connection} connection */
-  #giveBack(turn, connection) {
-    connection.setAlarm(Infinity);
-    // An idle connection must not keep the program running.  While it is in use, its alarm does.
-    /** @type {import('node:net').Socket} */ (connection.driver.connection.stream).unref();
-    if (!connection.isBroken && turn === this.#turn && this.#idle.length < POOL_SIZE) this.#idle.push(connection);
-    else connection.close();
-  }
-
-  /** @param {number} turn */
-  #leave(turn) {
-    if (turn !== this.#turn) return; // Another call has moved on already.
-    this.#turn++;
-    for (const connection of this.#idle.splice(0)) connection.close();
-  }
-}
+const isTrue = (/** @type {string} */ text) => text === 't';
 
 class Client {
   #nodes;
-  #freeSlots = POOL_SIZE;
-  /** @type {((value?: unknown) => void)[]} */
-  #waiting = [];
+  #keeper;
 
   /** @param {string[]} nodes @param {api.Options} [options] */
   constructor(nodes, options = {}) {
     if (!Array.isArray(nodes) || nodes.length === 0) throw new TypeError('nodes must be an array of connection URLs');
     this.#nodes = new Nodes(nodes, options);
+    this.#keeper = new Keeper(this.#nodes);
+  }
+
+  /** @type {api.Client['get']} */
+  async get(key, options = {}) {
+    const values = [checked(key), partitionOf(options)];
+    return (await this.#nodes.query("SELECT @paxos_get($1, $2, 'linearizable')", values, { signal: options.signal }))[0][0] ?? undefined;
+  }
+
+  /** @type {api.Client['getBytes']} */
+  async getBytes(key, options) {
+    const value = await this.get(key, options);
+    return value === undefined ? value : asBytes(value);
+  }
+
+  /** @type {api.Client['getPrefix']} */
+  async getPrefix(prefix, options = {}) {
+    const values = [checked(prefix), options.limit, partitionOf(options, 'limit')];
+    const rows = await this.#nodes.query("SELECT key, value FROM @paxos_prefix($1, $2, $3, 'linearizable')", values, { signal: options.signal });
+    return new Map(/** @type {[string, string][]} */ (rows));
+  }
+
+  /** @type {api.Client['put']} */
+  async put(key, value, options = {}) {
+    const values = [checked(key), asText(value), partitionOf(options, 'requestId', 'ttl', 'lease')];
+    if (!('lease' in options)) return this.#write('SELECT @paxos_put($1, $2::text, $4::interval, $3, $5)', [...values, interval(options.ttl)], options, Number);
+    if (options.ttl !== undefined) throw new TypeError('a key can have a TTL or a lease, but not both');
+    return this.#write(LEASE_PUT, [checked(options.lease), ...values], options, Number);
+  }
+
+  /** @type {api.Client['delete']} */
+  async delete(key, options = {}) {
+    return this.#write('SELECT @paxos_delete($1, $2, $3)', [checked(key), partitionOf(options, 'requestId')], options, isTrue);
+  }
+
+  /** @type {api.Client['cas']} */
+  async cas(key, expected, value, options = {}) {
+    const values = [checked(key), (expected ?? null) === null ? null : asText(expected), asText(value), partitionOf(options, 'requestId')];
+    return this.#write('SELECT @paxos_cas($1::text, $2::text, $3::text, $4, $5)', values, options, isTrue);
+  }
+
+  /** @type {api.Client['increment']} */
+  async increment(key, options = {}) {
+    const values = [checked(key), options.by ?? 1, partitionOf(options, 'requestId', 'by', 'ttl'), interval(options.ttl)];
+    return this.#write('SELECT @paxos_increment($1::text, $2, $3, $5, ttl => $4::interval)', values, options, safeInteger);
+  }
+
+  /** @type {api.Client['batch']} */
+  async batch(pairs, options = {}) {
+    if (typeof pairs !== 'object' || Array.isArray(pairs)) throw new TypeError('pairs must be an object or a Map');
+    const entries = pairs instanceof Map ? [...pairs] : Object.entries(pairs);
+    const values = [entries.map(([key]) => checked(key)), entries.map(([, value]) => asText(value)), partitionOf(options, 'requestId')];
+    return this.#write('SELECT @paxos_batch($1, $2, $3, $4)', values, options, Number);
+  }
+
+  /** @type {api.Client['txn']} */
+  async txn(checks, then, otherwise = [], options = {}) {
+    const values = [checks, then, otherwise].map((elements) => encode(elements, partitionOf(options, 'requestId')));
+    return this.#write('SELECT @paxos_txn($1, $2, $3, $4)', values, options, JSON.parse);
   }
 
   /** @type {api.Client['read']} */
-  read(sql, values = []) {
-    return this.#call(async (connection) => (await connection.driver.query(sql, values)).rows);
+  async read(sql, values = [], { signal } = {}) {
+    checkRead(sql, values);
+    return (await this.#nodes.call((connection) => connection.driver.query(sql, values), { signal, passing: PASSING_IN_SQL })).rows;
   }
 
   /** @type {api.Client['write']} */
-  async write(sql, values = [], { requestId } = {}) {
-    // Otherwise the ID might land in another argument, such as the partition.
-    if (!/request_id/i.test(sql)) throw new TypeError('the statement must pass its last parameter as request_id => ...');
-    let isInDoubt = Boolean(requestId); // The caller may have used its ID before.
-    try {
-      return await this.#call(async (connection) => {
-        for (let renewals = 0; ; renewals++) {
-          // Unlike a UUID, this ID is refused if the cluster may have forgotten it, so no retry counts as a new write.
-          requestId ||= await connection.value('SELECT paxos_request_id(expires => true)');
-          try {
-            return await connection.value(sql, ...values, requestId);
-          } catch (error) {
-            isInDoubt ||= connection.isInDoubt(error);
-            if (isInDoubt || !hasState(error, ID_EXPIRED) || renewals === RENEWALS_MAX) throw error;
-            requestId = undefined;
-          }
-        }
-      });
-    } catch (error) {
-      // An error describes only the last attempt.
-      throw isInDoubt && requestId ? new UnknownOutcome(requestId, error) : error;
-    }
+  async write(sql, values = [], { requestId, signal } = {}) {
+    checkWrite(sql, values);
+    const request = { id: requestId, isInDoubt: Boolean(requestId) }; // The caller may have used its ID before.
+    const result = await this.#nodes.write(
+      (connection, id) => connection.driver.query({ text: sql, values: [...values, id], rowMode: 'array' }),
+      request,
+      { signal, passing: PASSING_IN_SQL },
+    );
+    return result.rows[0]?.[0];
   }
 
   /** @type {api.Client['lease']} */
-  async lease({ ttl = DEFAULT_TTL } = {}) {
-    return /** @type {Lease} */ (await this.#acquire(ttl, 'SELECT paxos_lease($1)', [`${ttl} ms`]));
+  async lease(options = {}) {
+    checkOptions(options, 'ttl', 'signal');
+    return this.#keeper.acquire(LEASE, options.ttl ?? DEFAULT_TTL, options.signal);
   }
 
   /** @type {api.Client['tryLock']} */
-  tryLock(name, { ttl = DEFAULT_TTL } = {}) {
-    return this.#acquire(ttl, 'SELECT paxos_try_lock($1, $2)', [name, `${ttl} ms`]);
+  async tryLock(name, options = {}) {
+    checkOptions(options, 'ttl', 'signal');
+    const lease = await this.#keeper.acquire(TRY_LOCK, options.ttl ?? DEFAULT_TTL, options.signal, checked(name));
+    return lease.token ? lease : lease.release().then(() => null);
   }
 
   /** @type {api.Client['lock']} */
-  async lock(name, { ttl = DEFAULT_TTL, signal } = {}) {
-    // The wait has rounds, because an endless one could not be told from a silent node.
-    const wait = this.#nodes.nodeTimeout;
-    const sql = "SELECT paxos_lock($1, $2) FROM set_config('lock_timeout', $3, true)";
-    for (;;) {
-      try {
-        const lease = await this.#acquire(ttl, sql, [name, `${ttl} ms`, wait], { wait, deadline: Infinity, signal });
-        if (lease) return lease;
-      } catch (error) {
-        signal?.throwIfAborted();
-        if (!hasState(error, '55P03', '42704')) throw error;
-      }
-    }
+  async lock(name, options = {}) {
+    checkOptions(options, 'ttl', 'signal');
+    return this.#keeper.lock(checked(name), options.ttl ?? DEFAULT_TTL, options.signal);
   }
 
   /** @type {api.Client['elect']} */
@@ -266,224 +159,36 @@ class Client {
     }
   }
 
+  /** @param {string[]} prefixes @param {api.ReadOptions & { after?: number }} options */
+  async *watch(prefixes, options = {}) {
+    partitionOf(options, 'after');
+    for await (const changes of new Watch(this.#nodes, prefixes, options).follow()) if (changes.reset || changes.events.length > 0) yield changes;
+  }
+
   /** @type {api.Client['cache']} */
-  async cache(prefixes, { partition = 'default' } = {}) {
-    const cache = new Cache(this.#nodes, prefixes, partition);
-    if ((await cache.snapshots().next()).done) throw new Unavailable('the client is closed');
+  async cache(prefixes, options = {}) {
+    checkOptions(options, 'partition');
+    const cache = new Cache(this.#nodes, prefixes, options.partition);
+    await cache.waitFor(1, Infinity); // The watch has a deadline of its own.
     return cache;
   }
 
   close() {
     this.#nodes.close();
+    for (const lease of this.#keeper.leases) lease.lose();
   }
 
-  /** @template T @param {(connection: Connection) => Promise<T>} attempt */
-  async #call(attempt) {
-    const deadline = now() + this.#nodes.timeout;
-    if (this.#freeSlots-- <= 0) await new Promise((resolve) => this.#waiting.push(resolve));
-    try {
-      return await this.#nodes.retry(attempt, { deadline });
-    } finally {
-      this.#freeSlots++;
-      this.#waiting.shift()?.();
-    }
-  }
-
-  /**
-   * Needs no request ID: a lease whose reply was lost expires.
-   * @param {number} ttl @param {string} sql @param {unknown[]} values
-   * @param {{ wait?: number, deadline?: number, signal?: AbortSignal }} [options]
-   */
-  #acquire(ttl, sql, values, { wait = 0, ...options } = {}) {
-    return this.#nodes.retry(async (connection) => {
-      if (wait) connection.setAlarm(this.#nodes.nodeTimeout + wait);
-      let sent = now();
-      const token = await connection.value(sql, ...values);
-      if (token === null) return null;
-      // The TTL may have begun at any time since the statement was sent.
-      while (now() - sent > ttl / 3) sent = await keepAlive(connection, token);
-      return new Lease(this, this.#nodes, String(token), ttl, sent);
-    }, options);
-  }
-}
-
-/** Returns the time from which the lease is certain to last another TTL. @param {Connection} connection @param {string} token */
-async function keepAlive(connection, token) {
-  const sent = now();
-  await connection.value('SELECT paxos_keep_alive($1)', token);
-  return sent;
-}
-
-class Lease {
-  #client;
-  #nodes;
-  #ttl;
-  #loser;
-  #deadline = 0;
-
-  /** @param {Client} client @param {Nodes} nodes @param {string} token @param {number} ttl @param {number} sent */
-  constructor(client, nodes, token, ttl, sent) {
-    this.#client = client;
-    this.#nodes = nodes;
-    this.#ttl = Math.min(ttl, MAX_DELAY);
-    this.#loser = dependent(nodes.closed);
-    this.token = token;
-    this.lost = this.#loser.signal;
-    this.#renew(sent);
-  }
-
-  get held() {
-    if (now() >= this.#deadline) this.#loser.abort();
-    return !this.lost.aborted;
-  }
-
-  /** @type {api.Lease['put']} */
-  put(key, value, partition = 'default') {
-    return this.#client.write('SELECT paxos_lease_put($1, $2, $3::text, $4, request_id => $5)', [this.token, key, value, partition]);
-  }
-
-  async release() {
-    this.#loser.abort();
-    const deadline = now() + Math.min(this.#ttl, this.#nodes.timeout);
-    try {
-      await this.#nodes.retry((connection) => connection.value('SELECT paxos_end_lease($1)', this.token), { deadline });
-    } catch (error) {
-      if (!(error instanceof Unavailable)) throw error;
-    }
-  }
-
-  /** @param {number} sent */
-  async #renew(sent) {
-    // A silent node must leave time to try the others.
-    const options = { deadline: Infinity, limit: this.#ttl / 5, signal: this.lost };
-    do {
-      this.#deadline = sent + SAFE_SHARE * this.#ttl;
-      const alarm = setTimeout(() => this.#loser.abort(), this.#deadline - now());
-      try {
-        await sleep(sent + this.#ttl / 3 - now(), this.lost);
-        sent = await this.#nodes.retry((connection) => keepAlive(connection, this.token), options);
-      } catch (error) {
-        this.#loser.abort(error);
-      }
-      clearTimeout(alarm);
-    } while (this.held);
-  }
-}
-
-class Cache {
-  current = false;
-  #nodes;
-  #prefixes;
-  #partition;
-  #closer;
-  #events = new EventEmitter().setMaxListeners(0);
-  /** @type {Map<string, string>} */
-  #keys = new Map();
-  #version = 0;
-  /** @type {string | null} */
-  #seen = null;
-  /** @type {unknown} */
-  #failure;
-
-  /** @param {Nodes} nodes @param {string[]} prefixes @param {string} partition */
-  constructor(nodes, prefixes, partition) {
-    if (!Array.isArray(prefixes)) throw new TypeError('prefixes must be an array');
-    this.#nodes = nodes;
-    this.#prefixes = [...prefixes];
-    this.#partition = partition;
-    this.#closer = dependent(nodes.closed);
-    this.#run();
-  }
-
-  /** @param {string} key */
-  get(key) {
-    return this.#keys.get(key);
-  }
-
-  snapshot() {
-    return new Map(this.#keys);
-  }
-
-  async *snapshots() {
-    for (let version = 0; !this.#closer.signal.aborted; ) {
-      if (version === this.#version) {
-        await once(this.#events, 'change');
-      } else {
-        version = this.#version;
-        yield this.snapshot();
-      }
-    }
-    if (this.#failure) throw this.#failure;
-  }
-
-  close() {
-    this.#closer.abort();
-  }
-
-  async #run() {
-    const { signal } = this.#closer;
-    do {
-      try {
-        await this.#nodes.retry((connection) => this.#follow(connection), { signal });
-      } catch (error) {
-        if (hasState(error, '22023') && this.#seen !== null) {
-          this.#seen = null; // This cluster has not reached our revision.
-        } else if (!signal.aborted && !(error instanceof Unavailable && this.#version > 0)) {
-          this.#failure = error; // Only the first listing has a deadline.
-          if (this.#version > 0) this.#nodes.warn(`paxoskv: a cache has ended: ${error}`);
-          this.close();
-        }
-      }
-    } while (await sleep(50, signal));
-    this.#events.emit('change');
-  }
-
-  /** @param {Connection} connection */
-  async #follow(connection) {
-    const heartbeat = this.#nodes.nodeTimeout;
-    const sql = 'SELECT kind, revision, key, value, seen FROM paxos_watch_stream($1, $2, $3, $4)';
-    // With a listener and no callback, the driver does not accumulate the rows.
-    const query = new pg.Query(sql, [this.#seen, this.#prefixes, `${heartbeat} ms`, this.#partition]);
-    let isCleared = false;
-    /** @type {Map<string, string | null>} */
-    const pending = new Map();
-    query.on('row', ({ kind, revision, key, value, seen }) => {
-      connection.setAlarm(2 * heartbeat);
-      if (kind === 'clear') {
-        isCleared = true;
-        pending.clear();
-        this.#seen = null;
-      } else if (kind !== 'idle') {
-        pending.set(key, kind === 'put' ? value : null);
-      }
-      // Any other row is in the middle of a listing or a revision.
-      if (seen !== null && (revision === null || BigInt(seen) >= BigInt(revision))) {
-        this.#seen = seen;
-        this.current = true;
-        if (isCleared || pending.size > 0) this.#publish(isCleared, pending);
-        isCleared = false;
-        pending.clear();
-      }
-    });
-    connection.setAlarm(2 * heartbeat);
-    try {
-      await once(connection.driver.query(query), 'end');
-    } finally {
-      this.current = false;
-    }
-  }
-
-  /** @param {boolean} isCleared @param {Map<string, string | null>} changes */
-  #publish(isCleared, changes) {
-    if (isCleared) this.#keys.clear();
-    for (const [key, value] of changes) {
-      if (value === null) this.#keys.delete(key);
-      else this.#keys.set(key, value);
-    }
-    this.#version++;
-    this.#events.emit('change');
+  /** @template T @param {string} sql @param {unknown[]} values @param {api.WriteOptions} options @param {(text: string) => T} convert */
+  #write(sql, values, { requestId, signal }, convert) {
+    const request = { id: requestId, isInDoubt: Boolean(requestId) };
+    const statement = async (/** @type {import('./nodes').Connection} */ connection, /** @type {string} */ id) => {
+      const [[text]] = await connection.query(sql, [...values, id]);
+      request.isInDoubt = true; // The write has not failed, even if its value cannot be converted.
+      return convert(text);
+    };
+    return this.#nodes.write(statement, request, { signal });
   }
 }
 
 /** @satisfies {typeof import('./index')} */
-module.exports = { Client, Unavailable, UnknownOutcome };
+module.exports = { Client, Unavailable, UnknownOutcome, asBytes };

@@ -336,7 +336,7 @@ static enum decode_result operation_check(const struct operation *operation, con
 		return decode_malformed(what, "an operation that clears all partitions names a partition");
 	if (operation->kind == OPERATION_BEGIN_LEASE &&
 		(!is_leases_partition(operation->partition, operation->partition_length) ||
-		 operation->key_length != strlen("lease/") + LEASE_NAME_LENGTH))
+		 operation->key_length < strlen("lease/") + LEASE_NAME_LENGTH))
 		return decode_malformed(what, "a new lease has an invalid name");
 	return precondition_check(operation, what);
 }

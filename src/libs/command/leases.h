@@ -7,8 +7,10 @@
  *
  *   lease/<lease>                  its terms: <ttl in ms> <node id; 0: it lives by its ttl alone>; of a lock: 0 0 <name>
  *   lock/<length>/<name>/<lease>   its terms; the row is its place in the queue for that lock, written with the lease
+ *                                  or <number>: the place of a lease that is no lock itself; attached to it like a key (K19)
  *   key/<lease>/<hash>             <length of partition>:<partition><key>: a key that goes with the lease
  *   number/<number>                <lease>: written with the lease, and again whenever a key is attached (K14)
+ *   number/<token>                 <lease>: written and deleted with a place of the second kind
  *   closed/<number>                <lease>: it is being ended, and no longer has that number (K14); attached to it like a key
  *   node/<id>                      <a clock of that node, ms>: the connections of that node are alive
  *   clock                          <ms>: the cluster's clock, while there are long leases, keys with a TTL or histories

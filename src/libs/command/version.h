@@ -20,6 +20,8 @@
 #define VERSION_WITH_WITNESSES 8u
 /* From this version on, failover can be paused, and a transfer forced (U55, U56). */
 #define VERSION_WITH_PAUSE 8u
+/* From this version on, a lock can belong to another lease (K19). */
+#define VERSION_WITH_LEASED_LOCKS 8u
 #define VERSION_PREFIX "version/"
 
 #define FEATURE_VERSION(version) ((uint64_t) (version) << 48)

@@ -43,6 +43,9 @@ PG_FUNCTION_INFO_V1(paxoskv_lease_of);
 PG_FUNCTION_INFO_V1(paxos_lock);
 PG_FUNCTION_INFO_V1(paxos_try_lock);
 PG_FUNCTION_INFO_V1(paxos_unlock);
+PG_FUNCTION_INFO_V1(paxos_lease_lock);
+PG_FUNCTION_INFO_V1(paxos_lease_try_lock);
+PG_FUNCTION_INFO_V1(paxos_lease_unlock);
 PG_FUNCTION_INFO_V1(paxoskv_read_lease_sessions);
 
 /* ---------------------------------------------------------------- leases */
@@ -311,9 +314,9 @@ Datum paxoskv_lease_of(PG_FUNCTION_ARGS)
 
 /* ---------------------------------------------------------------- locks */
 
-static TextArgument lock_name_argument(FunctionCallInfo fcinfo)
+static TextArgument lock_name_argument(FunctionCallInfo fcinfo, int position)
 {
-	TextArgument name = sql_text_argument(fcinfo, 0, "name");
+	TextArgument name = sql_text_argument(fcinfo, position, "name");
 
 	if (name.length == 0 || name.length > LEASE_LOCK_MAX)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -321,29 +324,35 @@ static TextArgument lock_name_argument(FunctionCallInfo fcinfo)
 	return name;
 }
 
+static Datum token_or_null(FunctionCallInfo fcinfo, uint64 token)
+{
+	fcinfo->isnull = token == 0;
+	PG_RETURN_INT64((int64) token);
+}
+
 static Datum acquire(FunctionCallInfo fcinfo, bool waits)
 {
-	TextArgument name = lock_name_argument(fcinfo);
+	TextArgument name = lock_name_argument(fcinfo, 0);
 	uint64 ttl_ms = lease_ttl_argument(fcinfo, 1);
-	uint64 token;
 
 	if (begins_elsewhere(ttl_ms))
 		return shard_lock_in_first(fcinfo, name, ttl_ms, waits);
-	token = lock_acquire(name, ttl_ms, waits);
-	if (token == 0)
-		PG_RETURN_NULL();
-	PG_RETURN_INT64((int64) token);
+	return token_or_null(fcinfo, lock_acquire(name, ttl_ms, waits));
+}
+
+static void check_isolation(const char *function)
+{
+	if (IsolationUsesXactSnapshot() && !caller_is_remote())
+		ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+						errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", function),
+						errdetail("The transaction's snapshot would predate the acquisition of the lock."),
+						errhint("Call %s before BEGIN, under READ COMMITTED.", function)));
 }
 
 Datum paxos_lock(PG_FUNCTION_ARGS)
 {
 	client_check_may_write("paxos_lock()");
-	if (IsolationUsesXactSnapshot() && !caller_is_remote())
-		ereport(ERROR,
-				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_lock()"),
-				 errdetail("The transaction's snapshot would predate the acquisition of the lock."),
-				 errhint("Call %s before BEGIN, under READ COMMITTED.", "paxos_lock()")));
+	check_isolation("paxos_lock()");
 	return acquire(fcinfo, true);
 }
 
@@ -369,7 +378,7 @@ Datum paxos_unlock(PG_FUNCTION_ARGS)
 	bool was_held;
 
 	client_check_may_write("paxos_unlock()");
-	name = lock_name_argument(fcinfo);
+	name = lock_name_argument(fcinfo, 0);
 	was_held = shard_leases_are_elsewhere() ? shard_unlock_in_first(name) : lock_release(name);
 	if (was_held && has_deferred_write() && !lock_release_is_pending(name))
 		ereport(WARNING,
@@ -377,6 +386,41 @@ Datum paxos_unlock(PG_FUNCTION_ARGS)
 						(int) name.length, name.data),
 				 errhint("Call paxos_unlock() after COMMIT.")));
 	PG_RETURN_BOOL(was_held);
+}
+
+/* ---------------------------------------------------------------- locks that belong to a lease */
+
+Datum paxos_lease_lock(PG_FUNCTION_ARGS)
+{
+	uint64 deadline = LOCK_NO_DEADLINE;
+	uint64 number;
+
+	client_check_may_write("paxos_lease_lock()");
+	/* A transaction that ends with this statement reads nothing under the lock, whatever the role's default isolation level is. */
+	if (IsTransactionBlock() || !statement_is_top_level(statement_nesting - 1))
+		check_isolation("paxos_lease_lock()");
+	if (shard_leases_are_elsewhere())
+		return shard_call_first(fcinfo, (TextArgument){0}, true);
+	number = lease_argument(fcinfo, 0);
+	if (!PG_ARGISNULL(2))
+		deadline = clock_ms() + (uint64) Min(Max(sql_interval_ms(PG_GETARG_DATUM(2)), 0), LEASE_TTL_MAX_MS);
+	return token_or_null(fcinfo, leased_lock_acquire(number, lock_name_argument(fcinfo, 1), deadline));
+}
+
+Datum paxos_lease_try_lock(PG_FUNCTION_ARGS)
+{
+	client_check_may_write("paxos_lease_try_lock()");
+	if (shard_leases_are_elsewhere())
+		return shard_call_first(fcinfo, (TextArgument){0}, false);
+	return token_or_null(fcinfo, leased_lock_try(lease_argument(fcinfo, 0), lock_name_argument(fcinfo, 1)));
+}
+
+Datum paxos_lease_unlock(PG_FUNCTION_ARGS)
+{
+	client_check_may_write("paxos_lease_unlock()");
+	if (shard_leases_are_elsewhere())
+		return shard_call_first(fcinfo, (TextArgument){0}, false);
+	PG_RETURN_BOOL(leased_lock_release(lease_argument(fcinfo, 0), lock_name_argument(fcinfo, 1)));
 }
 
 /* ---------------------------------------------------------------- paxoskv.lease_sessions */

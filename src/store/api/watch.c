@@ -56,6 +56,7 @@ enum
 	COLUMN_VALUE,
 	COLUMN_CREATE_REVISION,
 	COLUMN_SEEN,
+	COLUMN_CONSISTENT,
 	WATCH_COLUMNS
 };
 
@@ -75,9 +76,10 @@ typedef struct Watch
 	WatchWait wait;
 	uint64 deadline;
 	ReadLevel level;
-	bool is_stream;    /* that sends to this backend's own client */
-	bool is_confirmed; /* H4: the read has been made */
-	int64 after;       /* negative if the watcher knows nothing yet */
+	bool is_stream;      /* that sends to this backend's own client */
+	bool is_confirmed;   /* H4: the read has been made, */
+	uint64 confirmed_ms; /* at this time */
+	int64 after;         /* negative if the watcher knows nothing yet */
 	struct shard_span span;
 	uint64 layout;
 	bool was_interrupted; /* by a change of the ranges, or to read the history */
@@ -128,6 +130,8 @@ static void form_row(const Watch *watch, const WatchRow *event, uint64 seen, Row
 	add_text(&row, event->value, event->value_length);
 	row_add_int64_or_null(&row, event->create_revision);
 	row_add_int64_or_null(&row, seen);
+	/* Any other row is in the middle of a listing or of a revision. */
+	row_add_bool(&row, seen != 0 && seen >= event->revision);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -392,7 +396,10 @@ static bool watch_here(void *argument)
 	bool reads = !watch->is_confirmed;
 
 	if (reads)
+	{
 		(void) client_wait_for_read(watch->level);
+		watch->confirmed_ms = clock_ms();
+	}
 	watch->is_confirmed = true;
 	/* Only apply fills the ring. */
 	if (after >= 0 && RecoveryInProgress())
@@ -529,6 +536,8 @@ static bool stream_answer(Watch *watch, FunctionCallInfo fcinfo, RowStream *stre
 	TupleTableSlot *row;
 	bool goes_on;
 
+	/* H4: a node that falls behind may still have changes to send. */
+	watch->is_confirmed &= clock_ms() < watch->confirmed_ms + wait_ms;
 	/* Another shard is asked with the call's arguments. */
 	fcinfo->args[ARGUMENT_AFTER] = (NullableDatum){Int64GetDatum(watch->after), watch->after < 0};
 	fcinfo->args[ARGUMENT_MAX_WAIT].value = IntervalPGetDatum(&wait);

@@ -255,7 +255,7 @@ static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_h
 			is_members_partition(operation->partition, operation->partition_length);
 }
 
-/* K14: a lease's number is the revision of this command, so only apply can name its row. */
+/* K14, K19: a lease's number or a token is the revision of this command, so only apply can name its row. */
 static void index_lease(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
 						const struct operation *begin)
 {
@@ -266,7 +266,7 @@ static void index_lease(Fold *fold, const ApplyEntry *entry, const struct entry_
 							.partition_length = begin->partition_length,
 							.key = key,
 							.key_length = lease_number_key(key, fold_revision(fold, entry)),
-							.value = begin->key + strlen("lease/"),
+							.value = begin->key + begin->key_length - LEASE_NAME_LENGTH,
 							.value_length = LEASE_NAME_LENGTH};
 
 	(void) fold_load_row(fold, &put);

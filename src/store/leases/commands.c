@@ -135,7 +135,8 @@ static bool find_indexed(uint64 number, Lease *lease)
 	uint64 revision;
 	const char *name = read_number_row(number, &revision);
 
-	return name != NULL && lease_find_named(name, lease);
+	/* A lease that has been closed has a later number than its tokens. */
+	return name != NULL && lease_find_named(name, lease) && lease->number <= number;
 }
 
 static int compare_number(const void *number, const void *lease)
@@ -226,6 +227,17 @@ const char *lease_predecessor(TextArgument lock, uint64 number)
 	lease_walk_end(&walk);
 	PopActiveSnapshot();
 	return nearest.key;
+}
+
+uint64 lease_place_token(const char *key)
+{
+	LeaseRow place;
+	bool found;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	found = find_row(key, &place);
+	PopActiveSnapshot();
+	return found ? place.create_revision : 0;
 }
 
 uint64 lease_count(void)
@@ -341,6 +353,26 @@ static bool read_attachment(const LeaseRow *row, TextArgument *partition, TextAr
 		   row->revision;
 }
 
+static void delete_number_row(LeaseChange *change, uint64 number)
+{
+	char key[LEASE_KEY_MAX];
+
+	lease_number_key(key, number);
+	(void) lease_change_add(change, OPERATION_DELETE, key);
+}
+
+/* Returns the name of the lock if the attached key is a place in its queue, and otherwise an empty name. */
+static TextArgument lock_of_attachment(TextArgument partition, TextArgument key)
+{
+	uint32 at = strlen("lock/");
+	uint64 length;
+
+	if (!is_leases_partition(partition.data, partition.length) || strncmp(key.data, "lock/", at) != 0)
+		return (TextArgument){0};
+	at += lease_read_number(key.data + at, key.length - at, &length) + 1;
+	return (TextArgument){key.data + at, (uint32) length};
+}
+
 /* The key of that row, unless it has been written otherwise since, and the row itself. */
 static void end_key(LeaseChange *change, const LeaseRow *row)
 {
@@ -354,6 +386,8 @@ static void end_key(LeaseChange *change, const LeaseRow *row)
 	operation = add_operation(change, OPERATION_DELETE);
 	set_name(operation, partition.data, partition.length, key.data, key.length);
 	lease_change_require(operation, PRECONDITION_REVISION, row->revision);
+	if (lock_of_attachment(partition, key).length > 0)
+		delete_number_row(change, row->revision);
 }
 
 static void begin_keys(LeaseWalk *walk, const char *lease)
@@ -364,6 +398,13 @@ static void begin_keys(LeaseWalk *walk, const char *lease)
 	snprintf(from, sizeof(from), "key/%s/", lease);
 	snprintf(below, sizeof(below), "key/%s0", lease);
 	lease_walk_begin(walk, from, below, ForwardScanDirection);
+}
+
+static bool may_write_lock(TextArgument name)
+{
+	return name.length == 0 ||
+		   privileges_allow_key(PRIVILEGE_WRITE, (TextArgument){LOCKS_PARTITION, strlen(LOCKS_PARTITION)},
+								name);
 }
 
 /* The lease may have been closed since it was looked up, and the row that says so is nobody's key. */
@@ -379,8 +420,9 @@ static bool may_write_attached_keys(const Lease *lease)
 	begin_keys(&walk, lease->name);
 	while (may_write && lease_walk_next(&walk, &row))
 		may_write = !read_attachment(&row, &partition, &key) ||
-					is_leases_partition(partition.data, partition.length) ||
-					privileges_allow_key(PRIVILEGE_WRITE, partition, key);
+					(is_leases_partition(partition.data, partition.length)
+						 ? may_write_lock(lock_of_attachment(partition, key))
+						 : privileges_allow_key(PRIVILEGE_WRITE, partition, key));
 	lease_walk_end(&walk);
 	PopActiveSnapshot();
 	return may_write;
@@ -422,10 +464,7 @@ static bool is_own_lock(const Lease *lease)
 
 static bool may_use_lock(const Lease *lease)
 {
-	return lease->terms.lock_length == 0 ||
-		   privileges_allow_key(PRIVILEGE_WRITE, (TextArgument){LOCKS_PARTITION, strlen(LOCKS_PARTITION)},
-								(TextArgument){lease->terms.lock, lease->terms.lock_length}) ||
-		   is_own_lock(lease);
+	return may_write_lock((TextArgument){lease->terms.lock, lease->terms.lock_length}) || is_own_lock(lease);
 }
 
 /* The message names neither the lock nor the keys, which the user may not be allowed to see. */
@@ -520,8 +559,7 @@ void lease_change_close(LeaseChange *change, const Lease *lease)
 	lease_change_require(lease_change_add(change, OPERATION_DELETE, key), PRECONDITION_CREATE_REVISION,
 						 lease->number);
 	(void) lease_change_renew(change, &closed);
-	lease_number_key(key, lease->number);
-	(void) lease_change_add(change, OPERATION_DELETE, key);
+	delete_number_row(change, lease->number);
 	if (closed.terms.lock_length > 0)
 		lease_change_place(change, &closed);
 	/* As one of the lease's keys, this row is deleted with it by any version. */
@@ -557,19 +595,33 @@ void lease_change_use(LeaseChange *change, const Lease *lease, uint8 branch)
 	lease_change_set_value(operation, lease->name, LEASE_NAME_LENGTH);
 }
 
+static const char *attachment_key(const Lease *lease, const struct operation *write)
+{
+	struct state_hash hash =
+		state_hash_bytes(write->partition_length, write->partition, write->partition_length);
+
+	hash = state_hash_bytes(hash.low, write->key, write->key_length);
+	return psprintf("key/%s/%016llx%016llx", lease->name, (unsigned long long) hash.high,
+					(unsigned long long) hash.low);
+}
+
+void lease_change_end_place(LeaseChange *change, const Lease *lease, const char *key, uint64 token)
+{
+	struct operation *place = lease_change_add(change, OPERATION_DELETE, key);
+
+	lease_change_require(place, PRECONDITION_CREATE_REVISION, token);
+	(void) lease_change_add(change, OPERATION_DELETE, attachment_key(lease, place));
+	delete_number_row(change, token);
+}
+
 void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put)
 {
-	struct state_hash hash = state_hash_bytes(put->partition_length, put->partition, put->partition_length);
-	char key[LEASE_KEY_MAX];
 	char *value = psprintf("%u:%.*s%.*s", put->partition_length, put->partition_length, put->partition,
 						   (int) put->key_length, put->key);
 	uint8 branch = put->branch; /* "put" may lie in the change, which is about to grow */
 	struct operation *operation;
 
-	hash = state_hash_bytes(hash.low, put->key, put->key_length);
-	snprintf(key, sizeof(key), "key/%s/%016llx%016llx", lease->name, (unsigned long long) hash.high,
-			 (unsigned long long) hash.low);
-	operation = lease_change_add(change, OPERATION_PUT, key);
+	operation = lease_change_add(change, OPERATION_PUT, attachment_key(lease, put));
 	operation->branch = branch;
 	lease_change_set_value(operation, value, (uint32) strlen(value));
 }
@@ -764,7 +816,8 @@ bool lease_set_check(struct operation *operation, uint64 number, const char *loc
 
 	operation->kind = OPERATION_CHECK;
 	set_name(operation, LEASES_PARTITION, strlen(LEASES_PARTITION), key, length);
-	lease_change_require(operation, PRECONDITION_CREATE_REVISION, Max(number, 1));
+	lease_change_require(operation, PRECONDITION_CREATE_REVISION,
+						 found && lock_length == 0 ? lease->number : Max(number, 1));
 	return found;
 }
 

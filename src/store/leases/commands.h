@@ -48,11 +48,13 @@ typedef struct Lease
 	struct lease_terms terms;
 } Lease;
 
-/* False: there is none, any more or yet. */
+/* Returns false if there is none, any more or yet.  The token of a lock finds the lease that owns it, whose number may be lower. */
 extern bool lease_find(uint64 number, Lease *lease);
 extern bool lease_find_named(const char *name, Lease *lease);
 /* Returns the key of the place right before that number in the lock's queue, or NULL.  It takes its own snapshot. */
 extern const char *lease_predecessor(TextArgument lock, uint64 number);
+/* Returns the token of the place with that key, or 0 if there is none.  It takes its own snapshot. */
+extern uint64 lease_place_token(const char *key);
 extern uint64 lease_count(void);
 /* Finds the lease that a key is attached to.  This scans the attached keys of the leases that are older than the key, newest first. */
 extern bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease);
@@ -84,6 +86,8 @@ extern void lease_change_place(LeaseChange *change, const Lease *lease);
 extern void lease_change_renew_node(LeaseChange *change);
 /* Ends it with its place and its keys.  The command fails if one of its keys has changed since, or another was attached. */
 extern void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renewed);
+/* K19: deletes a place that is attached to the lease.  The command fails if the place no longer has that token. */
+extern void lease_change_end_place(LeaseChange *change, const Lease *lease, const char *key, uint64 token);
 /* K5: deletes some of the keys that a restored dump has attached to leases that it does not contain.  Adds nothing once all are gone. */
 extern void lease_change_end_restored_keys(LeaseChange *change);
 /* K14: takes its number away, so that nothing can be attached any more.  */

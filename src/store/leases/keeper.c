@@ -33,6 +33,7 @@
 #include "store/shards/state/state.h"
 #include "store/shared/clock.h"
 #include "store/shared/expiry_board.h"
+#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
@@ -174,6 +175,9 @@ static void renew_node(LeaseWorker *worker)
 {
 	LeaseChange change = {0};
 
+	/* K8: the sessions of a deposed primary have ended, although its last turn may still have seen them. */
+	if (paxoskv_physical && primary_active_term() == 0)
+		return;
 	if (!worker->has_holders ||
 		boot_clock_ms() < renewed_ms(worker) + RENEW_AFTER * (uint64) paxoskv_election_timeout)
 		return;

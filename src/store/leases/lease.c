@@ -361,6 +361,7 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 	{
 		LeaseChange change = {0};
 
+		number = lease.number; /* The caller may have named it by a token. */
 		PushActiveSnapshot(GetLatestSnapshot());
 		if (lease_find(number, &lease))
 		{

@@ -45,8 +45,23 @@ pg_noreturn extern void lease_raise_ended(int64 number);
 
 /* ---- lock.c */
 
+#define LOCK_NO_DEADLINE PG_UINT64_MAX
+
 /* Returns the fencing token, or 0 if another client holds the lock and "waits" is false.  A TTL of 0 ties it to the connection. */
 extern uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool waits);
+
+typedef enum LockTurn
+{
+	TURN_HAS_COME,
+	TURN_TIMED_OUT,
+	TURN_PLACE_GONE
+} LockTurn;
+
+/*
+ * Waits until the place with that key and token is the first in its queue, as far as this node knows.  A wait with a deadline, by
+ * clock_ms(), ends early if a timeout or a transfer of the primary would interrupt it.  For any other, lock_timeout raises 55P03.
+ */
+extern LockTurn lock_await_turn(TextArgument name, const char *place, uint64 token, uint64 deadline);
 /* Returns false if this connection does not hold the lock. */
 extern bool lock_release(TextArgument name);
 /* Whether a lock that was released has to last until the transaction ends, because COMMIT checks its token (K15). */
@@ -55,6 +70,15 @@ extern bool lock_release_is_pending(TextArgument name);
 extern void lock_release_with_commit(void);
 /* Called by hooks.c when a transaction has ended, and its deferred writes have been submitted or dropped. */
 extern void lock_release_pending(void);
+
+/* ---- leased_lock.c */
+
+/* Returns the fencing token, or 0 if the deadline has passed or the lease has left the queue.  In the first case it keeps its place. */
+extern uint64 leased_lock_acquire(uint64 number, TextArgument name, uint64 deadline);
+/* Returns the fencing token, or else leaves the queue and returns 0. */
+extern uint64 leased_lock_try(uint64 number, TextArgument name);
+/* Returns false if the lease neither held the lock nor waited for it. */
+extern bool leased_lock_release(uint64 number, TextArgument name);
 
 /* ---------------------------------------------------------------- batching keep-alives */
 

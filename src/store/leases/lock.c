@@ -24,10 +24,9 @@
 #include "store/leases/lease.h"
 #include "store/leases/wait.h"
 #include "store/shared/clock.h"
+#include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
 
-/* As good as for ever. */
-#define WITHOUT_END_MS (UINT64CONST(1) << 40)
 /* Only its predecessor wakes a waiter, so it checks this often that its own lease exists. */
 #define CHECK_MS 1000
 
@@ -63,8 +62,10 @@ static void find_own_place(Lock *lock)
 	while (lock->place.number == 0 && lease_walk_next(&walk, &row))
 	{
 		const char *name = row.key + row.key_length - LEASE_NAME_LENGTH;
+		struct lease_terms terms;
 
-		if (!is_mine(name))
+		/* A place without terms belongs to another lease (K19). */
+		if (!is_mine(name) || !lease_read_value(row.value, row.value_length, &terms))
 			continue;
 		strlcpy(lock->place.name, name, sizeof(lock->place.name));
 		lock->place.number = row.create_revision;
@@ -99,60 +100,75 @@ static void end_wait(int code, Datum wait)
 	lease_wait_end((LeaseWait *) DatumGetPointer(wait));
 }
 
+/* A lease that leaves the queue and joins it again has the same key, with a later token. */
+static bool is_ahead(const char *place, uint64 token)
+{
+	uint64 its_token = lease_place_token(place);
+
+	return its_token != 0 && its_token < token;
+}
+
 /*
- * Waits until the place with that key is gone, or for CHECK_MS at most.  Returns whether it is gone.
+ * Waits until the place with that key is no longer ahead of the token, or for CHECK_MS at most.  Returns whether it is gone.
  *
  * W24.  The lock is released through apply.  A waiter that apply may be waiting for therefore checks that apply moves, and fails
  * after paxoskv.commit_timeout like any other wait for it.
  */
-static bool wait_for_place(const char *place, uint64 deadline, bool watches_apply)
+static bool wait_for_place(const char *place, uint64 token, uint64 deadline, bool watches_apply)
 {
-	const char *lease = place + strlen(place) - LEASE_NAME_LENGTH;
 	LeaseWait wait;
 
 	lease_wait_begin(&wait, place);
 	PG_ENSURE_ERROR_CLEANUP(end_wait, PointerGetDatum(&wait));
 	{
-		if (lease_exists(lease))
+		if (is_ahead(place, token))
 			lease_wait(&wait, Min(deadline, clock_ms() + CHECK_MS));
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(end_wait, PointerGetDatum(&wait));
 	lease_wait_end(&wait);
 	if (watches_apply && clock_ms() < deadline)
 		(void) client_wait_for_applied(pg_atomic_read_u64(&paxos_shared->chosen_slot));
-	return !lease_exists(lease);
+	return !is_ahead(place, token);
+}
+
+static bool is_over(uint64 deadline)
+{
+	return deadline != LOCK_NO_DEADLINE && (watch_wait_time_left(deadline) == 0 || primary_awaits_session());
 }
 
 /* The predecessor may leave without having had the lock, and then there is another one. */
-static void wait_for_turn(Lock *lock, const char *predecessor)
+LockTurn lock_await_turn(TextArgument name, const char *place, uint64 token, uint64 deadline)
 {
-	uint64 deadline = clock_ms() + (LockTimeout > 0 ? (uint64) LockTimeout : WITHOUT_END_MS);
+	uint64 timeout = LockTimeout > 0 ? clock_ms() + (uint64) LockTimeout : LOCK_NO_DEADLINE;
 	bool watches_apply = may_block_apply();
 	MemoryContext round =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv lock wait", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(round);
-	char place[LEASE_KEY_MAX];
+	const char *predecessor = lease_predecessor(name, token);
+	char ahead[LEASE_KEY_MAX];
+	bool has_place = true;
 
-	while (predecessor != NULL && clock_ms() < deadline)
+	if (deadline != LOCK_NO_DEADLINE)
+		deadline = Min(deadline, timeout);
+	while (predecessor != NULL && has_place && !is_over(deadline))
 	{
-		if (predecessor != place)
-			strlcpy(place, predecessor, sizeof(place));
+		if (clock_ms() >= timeout)
+			ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+							errmsg("could not acquire lock \"%.*s\" within lock_timeout", (int) name.length,
+								   name.data),
+							errdetail("The timeout is %d ms.", LockTimeout),
+							errhint("See paxoskv.locks for the current holder.")));
+		if (predecessor != ahead)
+			strlcpy(ahead, predecessor, sizeof(ahead));
 		MemoryContextReset(round);
-		predecessor = wait_for_place(place, deadline, watches_apply)
-						  ? lease_predecessor(lock->name, lock->place.number)
-						  : place;
-		if (!lease_exists(lock->place.name))
-			lease_raise_ended((int64) lock->place.number);
+		predecessor = wait_for_place(ahead, token, Min(deadline, timeout), watches_apply)
+						  ? lease_predecessor(name, token)
+						  : ahead;
+		has_place = lease_place_token(place) == token;
 	}
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(round);
-	if (predecessor != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-				 errmsg("could not acquire lock \"%.*s\" within lock_timeout", (int) lock->name.length,
-						lock->name.data),
-				 errdetail("The timeout is %d ms. This session has left the lock's queue.", LockTimeout),
-				 errhint("See paxoskv.locks for the current holder.")));
+	return !has_place ? TURN_PLACE_GONE : predecessor == NULL ? TURN_HAS_COME : TURN_TIMED_OUT;
 }
 
 /* ---------------------------------------------------------------- having it */
@@ -192,7 +208,11 @@ static bool take(Lock *lock)
 	}
 	if (predecessor != NULL)
 	{
-		wait_for_turn(lock, predecessor);
+		char place[LEASE_KEY_MAX];
+
+		lease_lock_key(place, lock->name.data, lock->name.length, lock->place.name);
+		if (lock_await_turn(lock->name, place, lock->place.number, LOCK_NO_DEADLINE) != TURN_HAS_COME)
+			lease_raise_ended((int64) lock->place.number);
 		lease_hold_note_granted(lock->place.name);
 		/* K10: this node may be behind, and the lease may have expired during the wait. */
 		if (lock->ttl_ms == 0)

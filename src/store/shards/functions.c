@@ -30,12 +30,24 @@
 /* A session that lets its locks expire never unlocks them, so the oldest are forgotten. */
 #define HELD_LOCKS_MAX 10000
 
-static const char *const forwarded_functions[] = {
-	"paxos_watch",     "paxos_txn",        "paxos_lease",
-	"paxos_lease_put", "paxos_keep_alive", "paxos_keep_alive_many",
-	"paxos_end_lease", "paxos_lock",       "paxos_try_lock",
-	"lease_of",        "paxos_ttl",        "paxos_history",
-	"paxos_as_of",     "paxos_as_of_time", "paxos_watch_stream"};
+static const char *const forwarded_functions[] = {"paxos_watch",
+												  "paxos_txn",
+												  "paxos_lease",
+												  "paxos_lease_put",
+												  "paxos_keep_alive",
+												  "paxos_keep_alive_many",
+												  "paxos_end_lease",
+												  "paxos_lock",
+												  "paxos_try_lock",
+												  "lease_of",
+												  "paxos_ttl",
+												  "paxos_history",
+												  "paxos_as_of",
+												  "paxos_as_of_time",
+												  "paxos_watch_stream",
+												  "paxos_lease_lock",
+												  "paxos_lease_try_lock",
+												  "paxos_lease_unlock"};
 
 /* Set while a function runs for another shard: where a read leaves its verdict instead of being forwarded again. */
 static enum shard_verdict *served_verdict = NULL;

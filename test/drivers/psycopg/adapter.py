@@ -1,5 +1,7 @@
-"""Runs one command of PaxosKV::Libraries with the library of clients/python."""
+"""Runs one command of PaxosKV::Libraries with the library of clients/python.  A name that ends in "asyncio" selects that interface."""
 
+import asyncio
+import inspect
 import os
 import sys
 import threading
@@ -10,20 +12,68 @@ import paxoskv
 import psycopg
 
 name, timeout, node_timeout, ttl, command, subject, request_id, *nodes = sys.argv[1:]
-client = paxoskv.Client(nodes, timeout=float(timeout), node_timeout=float(node_timeout))
+is_async = name.endswith("asyncio")
+loop = asyncio.new_event_loop()
+
+
+def in_loop(function, *arguments, **options):
+    async def call():
+        result = function(*arguments, **options)
+        return await result if inspect.isawaitable(result) else result
+
+    result = asyncio.run_coroutine_threadsafe(call(), loop).result()
+    is_remote = isinstance(result, (paxoskv.AsyncClient, paxoskv.AsyncLease, paxoskv.AsyncCache, asyncio.Event))
+    return Remote(result) if is_remote or inspect.isasyncgen(result) else result
+
+
+class Remote:
+    """Lets the commands use an object of the asyncio interface, which lives in the thread of the event loop."""
+
+    def __init__(self, target):
+        self.target = target
+
+    def __getattr__(self, attribute):
+        value = in_loop(getattr, self.target, attribute)
+        return (lambda *arguments, **options: in_loop(value, *arguments, **options)) if callable(value) else value
+
+    def __enter__(self):
+        return in_loop(self.target.__aenter__)
+
+    def __exit__(self, *_):
+        in_loop(self.target.__aexit__)
+
+    def __iter__(self):
+        return self
+
+    def __next__(self):
+        return in_loop(anext, self.target)
+
+
+def connect(conninfo):
+    return (psycopg.AsyncConnection if is_async else psycopg.Connection).connect(conninfo, password="apple")
+
+
+settings = {"timeout": float(timeout), "node_timeout": float(node_timeout), "connect": connect if command == "calls" else None}
+if is_async:
+    threading.Thread(target=loop.run_forever, daemon=True).start()
+client = in_loop(paxoskv.AsyncClient, nodes, **settings) if is_async else paxoskv.Client(nodes, **settings)
 
 
 def say(*words):
-    os.write(1, (" ".join(map(str, (name, *words))) + "\n").encode())
+    os.write(1, (" ".join(str(word).lower() if word is None or isinstance(word, bool) else str(word) for word in (name, *words)) + "\n").encode())
 
 
 def is_stopped():
     time.sleep(0.1)
-    return client.read("SELECT paxos_get(%s)", "stop")[0][0] is not None
+    return client.get("stop") is not None
 
 
 def write():
     say("value", client.write(subject.replace("$1", "%s"), request_id=request_id or None))
+
+
+def read():
+    say("rows", len(client.read(subject)))
 
 
 def burst():
@@ -59,8 +109,11 @@ def register():
 
 def cancel():
     try:
-        say("granted", client.lock(subject, float(ttl), timeout=1).token)
-    except TimeoutError:
+        if is_async:
+            say("granted", in_loop(lambda: asyncio.wait_for(client.target.lock(subject, float(ttl)), 1)).token)
+        else:
+            say("granted", client.lock(subject, float(ttl), timeout=1).token)
+    except (TimeoutError, asyncio.TimeoutError):
         say("canceled", "free" if client.try_lock(subject, float(ttl)) else "busy")
     threading.Event().wait()
 
@@ -77,9 +130,121 @@ def status():
         time.sleep(0.5)
 
 
+def attempt():
+    say("granted" if client.try_lock(subject, float(ttl)) else "busy")
+
+
+def watch():
+    for changes in client.watch(subject):
+        say("changes", changes.revision, changes.reset, *(f"{event.key}={event.value}" for event in changes.events))
+
+
+def ports():
+    for _ in range(3):
+        say("port", client.read("SELECT inet_server_port()")[0][0])
+        try:
+            client.read(subject)
+        except paxoskv.Unavailable:
+            pass
+        try:
+            client.lock("taken", timeout=0.2)
+        except TimeoutError:
+            pass
+    say("done")
+
+
+def crowd():
+    def take(lock, number):
+        with client.lock(lock, float(ttl)):
+            say("turn", lock.split("/")[-1], number)
+
+    leases = [client.lease(float(ttl)) for _ in range(200)]
+    caches = [client.cache(f"{subject}/") for _ in range(10)]
+    locks = [client.lock(f"{subject}/{number}", float(ttl)) for number in range(11)]
+    waiters = [threading.Thread(target=take, args=(f"{subject}/{max(number - 139, 0)}", number)) for number in range(150)]
+    for waiter in waiters:
+        waiter.start()
+        time.sleep(0.01)
+    while not is_stopped():
+        pass
+    revision = client.put(f"{subject}/key", "1")
+    for copy in caches:
+        copy.wait_for(revision)
+    say("held", sum(lease.held for lease in leases + locks))
+    for lock in locks:
+        lock.release()
+    for waiter in waiters:
+        waiter.join()
+    say("done")
+
+
+def pairs(keys):
+    return [f"{key}={'none' if value is None else value}" for key, value in sorted(keys.items())]
+
+
+def calls():
+    at = {"partition": subject}
+    say("get", client.get("k", **at), client.put("k", "é \"'\\", **at) > 0, client.get("k", **at))
+    client.put("bytes", b"\0\xff\\" * 400_000, ttl=3600, **at)
+    say("bytes", client.get_bytes("bytes", **at) == b"\0\xff\\" * 400_000, client.get_bytes("k", **at).hex())
+    say("cas", client.cas("c", "0", "1", **at), client.cas("c", None, "1", **at), client.cas("c", "1", "2", **at), client.get("c", **at))
+    say("increment", client.increment("n", 5, ttl=3600, **at), client.increment("n", -1, **at))
+    first = client.batch({"b/2": b"\1", 'b/"1': "x"}, **at)
+    say("batch", *pairs(client.get_prefix("b/", **at)), *client.get_prefix("b/", limit=1, **at), client.batch({}, **at))
+    say("delete", client.delete("k", **at), client.delete("k", **at))
+    say("repeat", *(client.increment("once", request_id=name, **at) for _ in range(2)))
+    with client.lock(subject, float(ttl)) as lock:
+        client.put(name, "1", lease=lock.token)
+        checks = [{"lock": subject, "token": lock.token}, {"lease": lock.token}, {"key": "n", "value": 3, "compare": ">"}]
+        steps = [{"op": "put", "key": "t", "value": b"\2", "ttl": 3600}], [{"op": "get", "key": "t"}]
+        say("txn", client.txn(checks, *steps, **at).succeeded, client.get(name), client.try_lock(subject, float(ttl)))
+    outcome = client.txn(checks, *steps, **at)
+    say("txn", outcome.succeeded, outcome.results[0]["value"], client.get(name), lock.held)
+    copy = client.cache("b/", **at)
+    news = iter(copy.changes())
+    say("cache", copy.current, *pairs(next(news)))
+    copy.wait_for(client.put("b/3", "y", **at))
+    client.delete("b/2", **at)
+    copy.wait_for()
+    say("cache", copy.get("b/3"), copy.revision > first, *pairs(next(news)))
+    watcher = client.watch('b/"', "b/2", "b/3", after=first, **at)
+    say("watch", *(f"{event.kind}:{event.key}" for _ in range(2) for event in next(watcher).events))
+
+
+def forks():
+    """Each child must get its own answers, and leave the parent's connections and lock alone."""
+    lock, copy = client.lock(subject, float(ttl)), client.cache(subject)
+    client.batch({f"{subject}/{number}": str(number) for number in range(4)})
+    children = []
+    for number in range(4):
+        if pid := os.fork():
+            children.append(pid)
+            continue
+        answers = {client.get(f"{subject}/{number}") for _ in range(100)}
+        copy.wait_for(client.put(f"{subject}/child{number}", "new"))
+        say("child", answers == {str(number)}, lock.held, lock.lost.is_set(), copy.current, copy.get(f"{subject}/child{number}"))
+        lock.release()
+        client.close()
+        os._exit(0)
+    for pid in children:
+        os.waitpid(pid, 0)
+    say("parent", lock.held, client.txn([{"lock": subject, "token": lock.token}], []).succeeded, copy.current)
+
+
+def mistakes():
+    for call in (lambda: client.read("SELECT paxos_get(%s)", ("k",)), lambda: client.read("SELECT paxos_get(%s)", ["k"]),
+                 lambda: client.write("SELECT paxos_delete(%s, request_id => %s)", ["k"]), lambda: client.get("k\0x"),
+                 lambda: client.put("k", 1), lambda: client.read("SELECT FROM paxos_get_many(%s)", ["k"])):
+        try:
+            call()
+            say("accepted")
+        except (TypeError, ValueError):
+            say("refused")
+
+
 try:
     with client:
-        {f.__name__: f for f in (write, burst, repeat, turns, elect, register, cancel, cache, status)}[command]()
+        globals()[command]()
 except paxoskv.UnknownOutcome as error:
     say("unknown", error.request_id)
 except paxoskv.Unavailable:

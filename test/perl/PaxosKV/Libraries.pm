@@ -1,10 +1,11 @@
 package PaxosKV::Libraries;
 
-# The scenarios that the libraries of clients/ must pass, for keys and in physical mode.  Each has an adapter in test/drivers:
+# The scenarios that the libraries of clients/ must pass, for keys, with shards, with TLS and in physical mode.  Each has an adapter in test/drivers:
 #
 #   adapter NAME TIMEOUT NODE_TIMEOUT TTL COMMAND SUBJECT REQUEST_ID NODE...
 #
 #   write SQL         prints "value V"
+#   read SQL          prints "rows N"
 #   burst SQL         does that 50 times at once
 #   repeat SQL        does it until the key "stop" exists
 #   turns LOCK        prints "granted TOKEN" and "releasing TOKEN", until that key exists
@@ -13,6 +14,13 @@ package PaxosKV::Libraries;
 #   cancel LOCK       stops waiting after a second, prints "canceled" and "busy" or "free", and stays alive
 #   cache PREFIXES    prints "keys KEY=VALUE..." for each snapshot
 #   status KEY        keeps printing "current" or "stale", and the cached value
+#   attempt LOCK      tries the lock once, and prints "granted" or "busy"
+#   watch PREFIX      prints "changes REVISION RESET KEY=VALUE..."
+#   ports SQL         three times, prints "port PORT", runs the statement, and waits briefly for the lock "taken"
+#   crowd NAME        keeps 200 leases, 11 locks, 150 waiters and ten caches until "stop" exists; then prints "held N" and "turn LOCK WAITER"
+#   calls PARTITION   makes each typed call, through connections of its own, and prints the results
+#   mistakes -        makes five calls that are typical mistakes in its language and a correct one, and prints "refused" or "accepted"
+#   forks NAME        (Python) uses a client, a lock and a cache in four child processes
 #
 # A command that fails prints "unknown REQUEST_ID", "unavailable" or "error SQLSTATE".  All adapters append to one file, with their
 # names, so the order of its lines shows what happened first without a clock.
@@ -20,15 +28,17 @@ package PaxosKV::Libraries;
 use strict;
 use warnings;
 
-use List::Util qw(all uniq);
+use IO::Select;
+use IO::Socket::INET;
+use List::Util qw(all max uniq);
 use PaxosKV::Cluster;
 use PaxosKV::Recipes qw(kill_program output);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(sleep time);
 
-my @languages = qw(python go node);
-my ($cluster, $recipes, $journal, %runs);
+our @languages = qw(python asyncio go node);
+my ($cluster, $recipes, $journal, $url_options, $tls_settings, %runs);
 
 # ---------------------------------------------------------------- adapters
 
@@ -36,7 +46,7 @@ sub url
 {
 	my ($id, $application, $of) = @_;
 	my $port = ($of // $cluster)->node($id)->port;
-	return "postgresql://app:apple\@127.0.0.1:$port/postgres?application_name=" . ($application // 'test');
+	return "postgresql://app:apple\@127.0.0.1:$port/postgres?application_name=" . ($application // 'test') . $url_options;
 }
 
 sub others { my ($id) = @_; return grep { $_ != $id } $cluster->ids; }
@@ -123,12 +133,13 @@ BEGIN
 	END CASE;
 	RETURN n;
 END$$;
-CREATE FUNCTION expire_first(key text, id text) RETURNS text LANGUAGE plpgsql AS $$
+CREATE FUNCTION expire_first(key text, request_id text) RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
-	IF paxos_get(key) IS NULL THEN PERFORM paxos_put(key, id); END IF;
-	IF paxos_get(key) = id THEN RAISE SQLSTATE '72KV1'; END IF;
-	RETURN id;
-END$$
+	IF paxos_get('first/' || key) IS NULL THEN PERFORM paxos_put('first/' || key, request_id); END IF;
+	IF paxos_get('first/' || key) = request_id THEN RAISE SQLSTATE '72KV1'; END IF;
+	RETURN paxos_increment(key, request_id => request_id);
+END$$;
+CREATE FUNCTION no_write(request_id text) RETURNS bigint LANGUAGE sql AS 'SELECT misbehave(1)'
 SQL
 
 sub lost_replies
@@ -143,8 +154,6 @@ sub lost_replies
 	each_is([ finish(@moved) ], 'value 1', 'a write whose reply is lost returns its result from the next node');
 	each_is(values_of('moved'), 1, '... and has one effect');
 	each_is([ finish(@invalid) ], 'error 22023', 'an invalid write fails with its SQLSTATE');
-	my @misplaced = start('misplaced', 'write', "SELECT paxos_put('k', 'v', \$1)", urls_from($follower));
-	each_is([ finish(@misplaced) ], qr/^error .*as request_id/, 'one that would take the request ID for a partition is refused');
 	each_is([ finish(@superusers) ], 'value 1', 'a superuser, whom no standby relays, finds a node that can write');
 
 	my @denied = start('denied', 'write', 'SELECT misbehave(' . increment('denied') . ')',
@@ -159,12 +168,12 @@ sub expired_ids
 {
 	my $head = head();
 	my ($follower) = others($head);
-	my $write = "SELECT paxos_increment('KIND/<L>', request_id => expire_first('first/KIND/<L>', \$1))";
+	my $write = "SELECT expire_first('KIND/<L>', request_id => \$1)";
 	my @renewed = start('renewed', 'write', $write =~ s/KIND/renewed/gr, [ url($head) ], node_timeout => 60);
 	my @given = start('given', 'write', $write =~ s/KIND/given/gr, [ url($head) ], node_timeout => 60, request_ids => [ map { "given $_" } @languages ]);
 	my @late = start('late', 'write', 'SELECT misbehave(' . increment('late') . ')', [ url($head, 'silent'), url($follower, 'expired') ], node_timeout => 5);
-	my @denied = start('denied', 'write', 'SELECT misbehave(length($1::text)) AS request_id', [ url($head, 'denied') ], request_ids => [ map { "denied $_" } @languages ]);
-	my @hopeless = start('hopeless', 'write', 'SELECT misbehave(length($1::text)) AS request_id', [ url($head, 'expired') ], node_timeout => 60);
+	my @denied = start('denied', 'write', 'SELECT no_write(request_id => $1)', [ url($head, 'denied') ], request_ids => [ map { "denied $_" } @languages ]);
+	my @hopeless = start('hopeless', 'write', 'SELECT no_write(request_id => $1)', [ url($head, 'expired') ], node_timeout => 60);
 	each_is([ finish(@renewed) ], 'value 1', 'a request ID that has expired before its first attempt is replaced');
 	each_is([ finish(@hopeless) ], 'error 72KV1', '... but not forever');
 	each_is([ finish(@given) ], qr/^unknown given/, "... or if it is the caller's, who may have used it before");
@@ -179,7 +188,7 @@ sub bursts
 	my @writers = start('burst', 'burst', 'SELECT pg_backend_pid() FROM ' . increment('burst'), [ url(head()) ], node_timeout => 60);
 	finish(@writers);
 	each_is(values_of('burst'), 50, 'concurrent writes of one client all count');
-	each_is([ map { scalar uniq said($_) } @writers ], qr/^(?:[1-9]|10)$/, '... and share at most ten connections');
+	each_is([ map { scalar uniq said($_) } @writers ], qr/^(?:[1-9]|1[01])$/, '... and share at most eleven connections');
 	return;
 }
 
@@ -222,6 +231,205 @@ sub no_majority
 	return;
 }
 
+# ---------------------------------------------------------------- the interface
+
+my $transcript = <<'END';
+get none true é "'\
+bytes true c3a92022275c
+cas false true true 2
+increment 5 4
+batch b/"1=x b/2=\x01 b/"1 0
+delete true false
+repeat 1 1
+txn true 1 none
+txn false \x02 none false
+cache true b/"1=x b/2=\x01
+cache y true b/2=none b/3=y
+watch put:b/3 delete:b/2
+END
+
+sub alter_role
+{
+	my ($change, $of) = @_;
+	$of->query($_, $change) for is_physical() ? head() : $of->ids;
+	return;
+}
+
+# The servers can be those of another shard.  The partitions are called "ROLE's LANGUAGE".
+sub typed_calls
+{
+	my ($role, $servers, $id) = @_;
+	my %defaults = (default_transaction_isolation => 'serializable', 'paxoskv.read_consistency' => 'local', search_path => "''",
+		client_encoding => 'LATIN1', lock_timeout => 500, intervalstyle => 'iso_8601', bytea_output => 'escape');
+	alter_role(join(';', map { "ALTER ROLE app SET $_ = $defaults{$_}" } keys %defaults), $servers);
+	my @callers = start($role, 'calls', "${role}'s <L>", [ url($id, 'test', $servers) =~ s/:apple//r ], node_timeout => 60, ttl => 60);
+	finish(@callers);
+	each_is([ map { join '', map { "$_\n" } said($_) } @callers ], $transcript, "$role: the typed calls work, whatever the role's defaults are");
+	alter_role('ALTER ROLE app RESET ALL', $servers);
+	my $ttls = "SELECT bool_and(paxos_ttl(key, '$role''s %s') BETWEEN '50 min' AND '1 h') AND count(paxos_ttl(key, '$role''s %1\$s')) = 3 "
+	  . "FROM unnest('{bytes,n,t}'::text[]) AS key";
+	each_is([ map { $cluster->query(head(), sprintf $ttls, $_) } @languages ], 't', '... and set their TTLs');
+	return;
+}
+
+sub mistakes
+{
+	my $urls = [ url(head()) ];
+	my @callers = start('mistaken', 'mistakes', '-', $urls, node_timeout => 60);
+	finish(@callers);
+	each_is([ map { join ' ', said($_) } @callers ], 'refused ' x 5 . 'accepted', 'arguments that are certainly a mistake are refused');
+	my @cases = (
+		[ write => "SELECT paxos_put('k', 'v', \$1) /* request_id => \$1) */", qr/as request_id/ ],
+		[ write => "SELECT paxos_increment('k'), no_write(request_id => \$1)", qr/does not cover/ ],
+		[ write => "INSERT INTO t SELECT paxos_increment('k', request_id => \$1)", qr/does not cover/ ],
+		[ read => "SELECT paxos_increment('k')", qr/would repeat/ ],
+		[ write => "SELECT length('paxos_put(') + paxos_increment(lower('K<L>'), REQUEST_ID := CAST(\$1 AS text))", qr/^value 11$/ ]);
+	for my $i (0 .. $#cases)
+	{
+		my ($command, $sql, $expected) = @{ $cases[$i] };
+		each_is([ finish(start("sql$i", $command, $sql, $urls, node_timeout => 60)) ], $expected, "$command: $sql");
+	}
+	is($cluster->get(head(), 'k'), '', 'none of the refused calls has written');
+	return;
+}
+
+sub forks
+{
+	local @languages = 'python';
+	finish(my ($name) = start('forker', 'forks', 'forked', [ url(head()) ], node_timeout => 60, ttl => 60));
+	is(join(', ', said($name)), 'child true false true true new, ' x 4 . 'parent true true true',
+		"a forked process has its own connections and cache, and not its parent's lock");
+	return;
+}
+
+# ---------------------------------------------------------------- connections
+
+sub count_sessions
+{
+	my ($servers, $id, $application, $condition) = @_;
+	return $servers->query($id, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$application' AND " . ($condition // 'true'));
+}
+
+# One language at a time, because each keeps the machine busy.
+sub crowds
+{
+	my ($role, $servers, $id) = @_;
+	for my $language (@{ [@languages] })
+	{
+		local @languages = $language;
+		my ($name) = start($role, 'crowd', "$role/<L>", [ url($id, "$role$language", $servers) ], node_timeout => 20, ttl => 20);
+		my $most = 0;
+		$cluster->wait_for('all waiters to queue', sub {
+				$most = max($most, count_sessions($servers, $id, "$role$language"));
+				$cluster->query(head(), "SELECT count(*) FROM paxoskv.locks WHERE name LIKE '$name/%'") == 161 || said($name);
+			});
+		sleep 8;    # until all leases have been renewed
+		$most = max($most, count_sessions($servers, $id, "$role$language"));
+		$cluster->put(head(), 'stop', 1);
+		finish($name);
+		$cluster->query(head(), "SELECT paxos_delete('stop')");
+		like($most, qr/^(?:[7-9]|1[0-2])$/, "$name: 200 leases, 150 waiters and ten caches take at most twelve connections");
+		is((said($name))[0], 'held 211', '... and lose no lease');
+		is(join(' ', map { /^turn 0 (\d+)/ } said($name)), join(' ', 0 .. 139), "... and the waiters' turns come in order");
+		is(scalar(grep { /^turn [1-9]/ } said($name)), 10, '... also at other locks');
+	}
+	return;
+}
+
+sub abandoned_statements
+{
+	my $head = head();
+	$cluster->query($head, "SELECT paxos_lock('taken', '1 hour')");
+	my @readers = start('reader', 'ports', 'SELECT FROM pg_sleep(3600)', [ map { url($_, 'reader') } $head, others($head) ],
+		timeout => 5, node_timeout => 2);
+	finish(@readers);
+	my $port = $cluster->node($head)->port;
+	each_is([ map { join ', ', said($_) } @readers ], "port $port, " x 3 . 'done', 'neither a slow statement nor a busy lock moves the client');
+	$cluster->wait_for('the abandoned statements to end', sub { all { count_sessions($cluster, $_, 'reader') == 0 } $cluster->ids });
+	pass('an attempt that a client abandons ends on the server');
+	return;
+}
+
+# ---------------------------------------------------------------- locks
+
+# Forwards one client to the port, but closes its connection in place of the reply to a statement that takes a lock.
+sub lose_reply
+{
+	my ($near, $port) = @_;
+	my $far = IO::Socket::INET->new("127.0.0.1:$port");
+	my ($sockets, $is_doomed) = (IO::Select->new($near, $far), 0);
+	while (my ($source) = $sockets->can_read)
+	{
+		sysread $source, my $data, 65536 or last;
+		$is_doomed ||= $source == $near && $data =~ /_lock/;
+		last if $is_doomed && $source == $far && $data =~ /SELECT 1\0/;
+		syswrite $source == $near ? $far : $near, $data;
+	}
+	return;
+}
+
+sub lost_grants
+{
+	my $port = $cluster->node(head())->port;
+	my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 10);
+	my $proxy = 'postgresql://app:apple@127.0.0.1:' . $listener->sockport . '/postgres?sslmode=disable';
+	my @jobs = start('job', 'attempt', 'nightly/<L>', [ $proxy, url(head()) ], node_timeout => 60, ttl => 3600);
+	lose_reply(scalar $listener->accept, $port) for @jobs;
+	close $listener;
+	each_is([ finish(@jobs) ], 'granted', 'an attempt at a lock does not lose to itself if its reply is lost');
+	is($cluster->query(head(), "SELECT count(paxos_end_lease(token)) FROM paxoskv.locks WHERE name LIKE 'nightly/%'"), scalar @jobs, '... and leaves one place');
+	return;
+}
+
+# The waiters arrive one by one, wait for several rounds and through errors of their renewals, and are served in the same order.
+sub long_waits
+{
+	my $head = head();
+	my $queue = "SELECT string_agg(token::text, ' ' ORDER BY token) FROM paxoskv.locks WHERE name = 'queue' AND NOT held";
+	my $first = $cluster->query($head, "SELECT paxos_lock('queue', '1 hour')");
+	my @waiters;
+	for my $language (@{ [@languages] })
+	{
+		local @languages = $language;
+		push @waiters, start('patient', 'elect', 'queue', urls_from($head), node_timeout => 2, ttl => 12);
+		$cluster->wait_for('a waiter to queue', sub { split(' ', $cluster->query($head, $queue)) == @waiters });
+	}
+	my @tokens = split ' ', $cluster->query($head, $queue);
+	alter_role('REVOKE EXECUTE ON FUNCTION paxos_keep_alive_many FROM paxoskv_writer, paxoskv_locker', $cluster);
+	sleep 4.5;
+	alter_role('GRANT EXECUTE ON FUNCTION paxos_keep_alive_many TO paxoskv_writer, paxoskv_locker', $cluster);
+	sleep 9;
+	is($cluster->query($head, $queue), "@tokens", 'waiters keep their places, and a passing error ends no lease');
+	for my $i (0 .. $#waiters)
+	{
+		$cluster->query($head, 'SELECT paxos_end_lease(' . ($i ? $tokens[ $i - 1 ] : $first) . ')');
+		like((await(qr/./, $waiters[$i]))[0], qr/^granted $tokens[$i]$/, "$waiters[$i] gets the lock in its turn");
+	}
+	kill_program($runs{ $waiters[-1] });
+	each_is([ finish(@waiters[ 0 .. $#waiters - 1 ]), 'lost' ], qr/^lost/, 'a holder is told if its token is ended');
+	return;
+}
+
+# The changes wait in the sockets of processes that are paused.
+sub paused_caches
+{
+	my $head = head();
+	$cluster->put($head, 'paused', 0);
+	my @watchers = start('sleeper', 'status', 'paused', [ url($head) ], node_timeout => 2);
+	await(qr/^current 0$/, @watchers);
+	$runs{$_}{handle}->signal('STOP') for @watchers;
+	$cluster->put($head, 'paused', 1);
+	sleep 4.5;
+	$cluster->put($head, 'paused', 2);
+	my %before = map { $_ => scalar said($_) } @watchers;
+	$runs{$_}{handle}->signal('CONT') for @watchers;
+	await(qr/^current 2$/, @watchers);
+	each_is([ map { my @lines = said($_); join ' ', grep { /^current [01]/ } @lines[ $before{$_} .. $#lines ] } @watchers ], '',
+		'after a pause, a cache is not current until it has caught up');
+	kill_program(@runs{@watchers});
+	return;
+}
+
 # ---------------------------------------------------------------- silent nodes
 
 sub canceled_waits
@@ -239,7 +447,7 @@ sub canceled_waits
 # A node freezes under leaders and caches.  Some know only that node, some know all, and some go on to another cluster.
 sub frozen_node
 {
-	my $stranger = PaxosKV::Cluster->new(nodes => 1);
+	my $stranger = PaxosKV::Cluster->new(nodes => 1, conf => $tls_settings);
 	prepare($stranger, 1);
 	$stranger->put(1, 'place/there', 1);
 	# On a busy machine, a slow first login would send a cache to this cluster too early.
@@ -268,7 +476,7 @@ sub frozen_node
 	await(qr/^granted/, @heirs);
 	my @events = map { join ' ', map { (split)[0] } said($stranded[$_], $heirs[ $_ - 1 ]) } 0 .. $#languages;
 	each_is(\@events, 'granted lost granted', 'a leader whose connections all hang is told before the next is elected');
-	is(join(' ', @{ values_of('leader/one', $head) }), "@heirs[-1, 0, 1]", '... which publishes its own name');
+	is(join(' ', @{ values_of('leader/one', $head) }), "@heirs[ -1 .. $#heirs - 1 ]", '... which publishes its own name');
 	each_is([ await(qr/there|^error/, @caches) ], 'keys place/there=1', 'a cache starts over in a cluster that has not reached its revision');
 	sleep 0.1 while time < $paused_at + 11;
 	each_is([ last_said(@movers) ], qr/^granted/, 'a leader renews its lock through another node');
@@ -315,6 +523,20 @@ sub check_snapshots
 	return;
 }
 
+sub check_events
+{
+	my ($fault, $name) = @_;
+	my ($revision, $count, @wrong) = (0, 0);
+	for (said($name))
+	{
+		my ($next, $is_reset, $value) = m{^changes (\d+) (true|false) b/count=(\d+)$};
+		push @wrong, $_ if !$next || $next < $revision || ($is_reset eq 'true' ? $value < $count : $value != $count + 1);
+		($revision, $count) = ($next // 0, $value // 0);
+	}
+	is("@wrong", '', "$fault: $name gets each change once and in order, or a reset");
+	return;
+}
+
 sub under_fault
 {
 	my ($fault, $cause, $repair) = @_;
@@ -323,9 +545,10 @@ sub under_fault
 	my @writers = start("$fault-writer", 'repeat', $batch, urls_from($head));
 	my @holders = start("$fault-holder", 'turns', $fault, urls_from($head));
 	my @caches = start("$fault-cache", 'cache', 'a/ b/', urls_from($head));
-	await_progress(@writers, @holders, @caches);
+	my @watchers = start("$fault-watcher", 'watch', 'b/count', urls_from($head));
+	await_progress(@writers, @holders, @caches, @watchers);
 	$cause->($head);
-	await_progress(@writers, @holders, @caches);
+	await_progress(@writers, @holders, @caches, @watchers);
 	$repair->($head);
 	$head = head();
 	$cluster->query($head, "SELECT paxos_put('stop', 1), paxos_delete('b/doomed')");
@@ -339,20 +562,37 @@ sub under_fault
 	eval { await(qr/^$store$/, @caches); };
 	each_is([ last_said(@caches) ], $store, "$fault: the cache equals the store");
 	check_snapshots($fault, $_) for @caches;
-	kill_program(@runs{@caches});
+	await(qr/=$count$/, @watchers);
+	check_events($fault, $_) for @watchers;
+	kill_program(@runs{ @caches, @watchers });
 	return;
 }
 
-# The cluster must have three nodes whose links can be cut.
+# The cluster must have three nodes whose links can be cut.  The options are "url", which is appended to each URL, "tls", the
+# settings that such a URL needs, and "shard", another shard with one node, through which some of the calls are then made too.
 sub run_scenarios
 {
-	($cluster) = @_;
+	($cluster, my %options) = @_;
 	$recipes = PaxosKV::Recipes->new($cluster);
 	$journal = "$PostgreSQL::Test::Utils::test_logfile.journal";
+	($url_options, $tls_settings) = ($options{url} // '', $options{tls} // '');
 	append_to_file($journal, '');
 	prepare($cluster, $cluster->ids) if !is_physical();
-	$cluster->query($_, $misbehave) for is_physical() ? head() : $cluster->ids;
+	alter_role($misbehave, $cluster);
 
+	typed_calls('caller', $cluster, (others(head()))[0]);
+	mistakes();
+	forks();
+	if (my $shard = $options{shard})
+	{
+		prepare($shard, 1);
+		typed_calls('remote', $shard, 1);
+	}
+	crowds('crowd', $options{shard} ? ($options{shard}, 1) : ($cluster, head()));
+	abandoned_statements();
+	lost_grants();
+	long_waits();
+	paused_caches();
 	lost_replies();
 	expired_ids();
 	bursts();

@@ -62,6 +62,7 @@ sub adapter
 	my ($language) = @_;
 	my %command = (
 		python => [ '/usr/bin/python3', "$drivers/psycopg/adapter.py" ],
+		asyncio => [ '/usr/bin/python3', "$drivers/psycopg/adapter.py" ],
 		go => ["$drivers/pgx/adapter"],
 		node => [ 'node', "$drivers/node-postgres/adapter.js" ]);
 	return @{ $command{$language} };

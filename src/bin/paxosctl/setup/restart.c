@@ -14,6 +14,7 @@
 /* A node may have a long shutdown checkpoint, or much WAL to replay. */
 #define RETURN_MS 600000
 #define OTHERS_MS 30000
+#define PREFERRED_MS 10000
 #define RENEW_MS 5000
 
 static int64_t renew_at;
@@ -26,7 +27,7 @@ static const char nodes[] =
 	"NULL AS is_pending,"
 	" pending_restart, only_lowers, coalesce(p.state = 'primary', n.node_id = s.primary_id, n.leader) AS "
 	"is_last, "
-	"is_successor, preference,"
+	"is_successor, preference, p.state,"
 	" started_at IS NOT NULL AND trouble IS NULL AND coalesce(p.state IN ('primary', 'streaming', 'witness', "
 	"'delayed'),"
 	" n.connected AND n.lag_slots <= 1000) AS is_ready, n.self FROM paxoskv.nodes AS n"
@@ -254,6 +255,16 @@ static void restore_preferences(struct setup *setup, const char *id)
 	connection_pin(&setup->local, -1);
 }
 
+/* A standby that has just restarted needs a moment to qualify, and must not lose to a less preferred one because of that. */
+static const PGresult *await_successors(struct setup *setup, const char *text)
+{
+	(void) await_row(setup,
+					 "SELECT FROM nodes HAVING max(preference) FILTER (WHERE is_successor) >= "
+					 "max(preference) FILTER (WHERE voter AND state = 'streaming')",
+					 NULL, NULL, now_ms() + PREFERRED_MS);
+	return await_row(setup, text, NULL, NULL, now_ms() + OTHERS_MS);
+}
+
 /*
  * A former primary restarts by itself.  A standby cannot lower max_connections and its like below the primary's values, unless it accepts no
  * connections.  So the successor restarts that way, and the others can follow once it has been promoted.
@@ -263,7 +274,7 @@ static void switch_over(struct setup *setup, const char *primary, const char *st
 	static const char successors[] =
 		"SELECT node_id, is_pending, self FROM nodes WHERE is_successor AND "
 		"is_ready ORDER BY is_pending, self AND is_pending, preference DESC, self, node_id";
-	const PGresult *row = await_row(setup, successors, NULL, NULL, now_ms() + OTHERS_MS);
+	const PGresult *row = await_successors(setup, successors);
 	const char *id = first_value(row);
 	bool lowers = row != NULL && PQgetvalue(row, 0, 1)[0] == 't';
 

@@ -2,9 +2,12 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"os"
 	"slices"
@@ -22,8 +25,15 @@ var (
 
 	ctx    = context.Background()
 	ttl    = seconds(os.Args[4])
-	client = must(paxoskv.New(os.Args[8:], paxoskv.Options{Timeout: seconds(os.Args[2]), NodeTimeout: seconds(os.Args[3])}))
+	client = must(paxoskv.New(os.Args[8:], paxoskv.Options{Timeout: seconds(os.Args[2]), NodeTimeout: seconds(os.Args[3]), Connect: connect}))
 )
+
+func connect(ctx context.Context, config *pgx.ConnConfig) (*pgx.Conn, error) {
+	if command == "calls" {
+		config.Password = "apple"
+	}
+	return pgx.ConnectConfig(ctx, config)
+}
 
 func seconds(text string) time.Duration { return must(time.ParseDuration(text + "s")) }
 
@@ -51,8 +61,15 @@ func must[T any](value T, err error) T {
 
 func isStopped() bool {
 	time.Sleep(100 * time.Millisecond)
-	return must(paxoskv.Read(ctx, client, pgx.RowTo[*string], "SELECT paxos_get($1)", "stop"))[0] != nil
+	return get("stop") != "none"
 }
+
+func get(key string, options ...paxoskv.Option) string {
+	value, exists, err := client.Get(ctx, key, options...)
+	return map[bool]string{true: value, false: "none"}[must(exists, err)]
+}
+
+func read() { say("rows", len(must(paxoskv.Read(ctx, client, pgx.RowToMap, subject)))) }
 
 func write() { say("value", must(paxoskv.WriteWithID[int64](ctx, client, requestID, subject))) }
 
@@ -124,8 +141,131 @@ func status() {
 	}
 }
 
+func attempt() {
+	say(map[bool]string{true: "busy", false: "granted"}[must(client.TryLock(ctx, subject, ttl)) == nil])
+}
+
+func watch() {
+	for changes, err := range client.Watch(ctx, 0, "default", subject) {
+		words := []any{"changes", must(changes, err).Revision, changes.Reset}
+		for _, event := range changes.Events {
+			words = append(words, event.Key+"="+event.Value)
+		}
+		say(words...)
+	}
+}
+
+func ports() {
+	for range 3 {
+		say("port", must(paxoskv.Read(ctx, client, pgx.RowTo[int], "SELECT inet_server_port()"))[0])
+		paxoskv.Read(ctx, client, pgx.RowToMap, subject)
+		wait, stop := context.WithTimeout(ctx, 200*time.Millisecond)
+		client.Lock(wait, "taken", ttl)
+		stop()
+	}
+	say("done")
+}
+
+func crowd() {
+	var leases, locks []*paxoskv.Lease
+	var caches []*paxoskv.Cache
+	var waiters sync.WaitGroup
+	for range 200 {
+		leases = append(leases, must(client.Lease(ctx, ttl)))
+	}
+	for number := range 11 {
+		locks = append(locks, must(client.Lock(ctx, fmt.Sprint(subject, "/", number), ttl)))
+		caches = append(caches, must(client.Cache(ctx, "default", subject+"/")))
+	}
+	for number := range 150 {
+		waiters.Go(func() {
+			defer must(client.Lock(ctx, fmt.Sprint(subject, "/", max(number-139, 0)), ttl)).Release()
+			say("turn", max(number-139, 0), number)
+		})
+		time.Sleep(10 * time.Millisecond)
+	}
+	for !isStopped() {
+	}
+	revision := must(client.Put(ctx, subject+"/key", "1"))
+	for _, cache := range caches {
+		must(0, cache.WaitFor(ctx, revision))
+	}
+	say("held", len(slices.DeleteFunc(append(leases, locks...), func(lease *paxoskv.Lease) bool { return !lease.Held() })))
+	for _, lock := range locks {
+		lock.Release()
+	}
+	waiters.Wait()
+	say("done")
+}
+
+func pairs(keys map[string]*string) (words string) {
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		words += " " + key + "=" + *cmp.Or(keys[key], pointer("none"))
+	}
+	return strings.TrimSpace(words)
+}
+
+func pointer(text string) *string { return &text }
+
+func calls() {
+	at, hour, large := paxoskv.Partition(subject), paxoskv.TTL(time.Hour), bytes.Repeat([]byte("\x00\xff\\"), 400_000)
+	getBytes := func(key string) []byte { value, _, err := client.GetBytes(ctx, key, at); return must(value, err) }
+	say("get", get("k", at), must(client.Put(ctx, "k", `é "'\`, at)) > 0, get("k", at))
+	must(client.PutBytes(ctx, "bytes", large, at, hour))
+	say("bytes", bytes.Equal(getBytes("bytes"), large), fmt.Sprintf("%x", getBytes("k")))
+	say("cas", must(client.CAS(ctx, "c", pointer("0"), "1", at)), must(client.CAS(ctx, "c", nil, "1", at)),
+		must(client.CAS(ctx, "c", pointer("1"), "2", at)), get("c", at))
+	say("increment", must(client.Increment(ctx, "n", 5, at, hour)), must(client.Increment(ctx, "n", -1, at)))
+	first := must(client.Batch(ctx, map[string]string{"b/2": paxoskv.FromBytes([]byte{1}), `b/"1`: "x"}, at))
+	all := map[string]*string{}
+	for key, value := range must(client.GetPrefix(ctx, "b/", at)) {
+		all[key] = &value
+	}
+	say("batch", pairs(all), strings.Join(slices.Collect(maps.Keys(must(client.GetPrefix(ctx, "b/", at, paxoskv.Limit(1))))), " "),
+		must(client.Batch(ctx, nil, at)))
+	say("delete", must(client.Delete(ctx, "k", at)), must(client.Delete(ctx, "k", at)))
+	say("repeat", must(client.Increment(ctx, "once", 1, at, paxoskv.RequestID(name))), must(client.Increment(ctx, "once", 1, at, paxoskv.RequestID(name))))
+	lock := must(client.Lock(ctx, subject, ttl))
+	must(client.Put(ctx, name, "1", paxoskv.WithLease(lock)))
+	txn := func() paxoskv.Outcome {
+		return must(client.Txn(ctx, []paxoskv.Check{{"lock": subject, "token": lock}, {"lease": lock.Token}, {"key": "n", "value": 3, "compare": ">"}},
+			[]paxoskv.Operation{{"op": "put", "key": "t", "value": []byte{2}, "ttl": time.Hour}}, []paxoskv.Operation{{"op": "get", "key": "t"}}, at))
+	}
+	say("txn", txn().Succeeded, get(name), map[bool]string{true: "none"}[must(client.TryLock(ctx, subject, ttl)) == nil])
+	lock.Release()
+	outcome := txn()
+	say("txn", outcome.Succeeded, outcome.Results[0].Value, get(name), lock.Held())
+	cache := must(client.Cache(ctx, subject, "b/"))
+	next, _ := iter.Pull(cache.Changes(ctx))
+	news, _ := next()
+	say("cache", cache.Current(), pairs(news))
+	must(0, cache.WaitFor(ctx, must(client.Put(ctx, "b/3", "y", at))))
+	must(client.Delete(ctx, "b/2", at))
+	must(0, cache.Sync(ctx))
+	news, _ = next()
+	say("cache", cache.Snapshot()["b/3"], cache.Revision() > first, pairs(news))
+	words := []any{"watch"}
+	for changes, err := range client.Watch(ctx, first, subject, `b/"`, "b/2", "b/3") {
+		if words = append(words, must(changes, err).Events[0].Kind+":"+changes.Events[0].Key); len(words) == 3 {
+			break
+		}
+	}
+	say(words...)
+}
+
+func mistakes() {
+	judge := func(_ any, err error) { say(map[bool]string{true: "accepted", false: "refused"}[err == nil]) }
+	judge(paxoskv.Write[int64](ctx, client, "SELECT paxos_increment(@key, request_id => @request_id)", pgx.NamedArgs{"key": "k"}))
+	judge(paxoskv.Write[int64](ctx, client, "SELECT paxos_put($1, $2::text, request_id => $2)", "k", "v"))
+	judge(client.Delete(ctx, "k", paxoskv.TTL(time.Hour)))
+	judge(client.Batch(ctx, map[string]string{"k": "\xff"}))
+	judge(client.Txn(ctx, nil, []paxoskv.Operation{{"op": "put", "key": "k", "value": "\xff"}}, nil))
+	judge(paxoskv.Write[bool](ctx, client, "SELECT paxos_delete($1, request_id => $2)", pgx.QueryExecModeExec, "k"))
+}
+
 func main() {
 	defer client.Close()
 	map[string]func(){"write": write, "burst": burst, "repeat": repeat, "turns": turns, "elect": elect,
-		"register": register, "cancel": cancel, "cache": cache, "status": status}[command]()
+		"register": register, "cancel": cancel, "cache": cache, "status": status, "read": read, "attempt": attempt,
+		"watch": watch, "ports": ports, "crowd": crowd, "calls": calls, "mistakes": mistakes}[command]()
 }

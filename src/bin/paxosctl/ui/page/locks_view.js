@@ -15,11 +15,11 @@ const MAX_ROWS = 200;
 
 // Locks sort first, each with its queue in order. The limit applies to both kinds separately.
 const LEASES = `SELECT * FROM (
-		SELECT lease, lock, node_id, extract(epoch FROM ttl) AS ttl, keys,
-			extract(epoch FROM least(renewed_at - now() + ttl, ttl)) AS remaining,
-			lock IS NOT NULL AS is_lock, count(*) OVER (PARTITION BY lock IS NULL) AS total,
-			row_number() OVER (PARTITION BY lock IS NULL ORDER BY lock, lease) AS number
-		FROM paxoskv.leases) AS l
+		SELECT lease, name AS lock, token, l.node_id, extract(epoch FROM l.ttl) AS ttl, keys,
+			extract(epoch FROM least(renewed_at - now() + l.ttl, l.ttl)) AS remaining,
+			name IS NOT NULL AS is_lock, count(*) OVER (PARTITION BY name IS NULL) AS total,
+			row_number() OVER (PARTITION BY name IS NULL ORDER BY name, token, lease) AS number
+		FROM paxoskv.leases AS l LEFT JOIN paxoskv.locks USING (lease)) AS l
 	WHERE number <= ${MAX_ROWS} ORDER BY number`;
 const SESSIONS = `SELECT lease, pid, usename, application_name, host(client_addr) AS address, extract(epoch FROM since) AS since
 	FROM paxoskv.lease_sessions WHERE lease = ANY ($1::bigint[])`;
@@ -93,7 +93,7 @@ function locksTable(locks, sessions) {
 		const state = place === 0 ? badge("Holds", "good") : badge(`Waits, ${place} ahead`, "warn");
 		const name = h("span", { class: place === 0 ? "" : "muted" }, visible(lock.lock));
 		return {
-			cells: [name, state, owner(lock, session), session ? moment(session.since) : "–", lifetime(lock), lock.lease],
+			cells: [name, state, owner(lock, session), session ? moment(session.since) : "–", lifetime(lock), lock.token],
 		};
 	});
 	return [
