@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 README_FILE = Path(__file__).resolve().parent.parent / 'README.md'
 PAGE_FILE = README_FILE.parent / 'docs/operating/performance.md'
 # A workload's baseline is the first of these that ran it, or else the system that ran first.
-BASELINES = ('synchronous', 'haproxy', 'plain', 'etcd', 'baseline', 'unsharded')
+BASELINES = ('synchronous', 'haproxy', 'plain', 'etcd', 'baseline', 'unsharded', 'driver')
 SYSTEMS = {
     'leader': 'paxoskv, leader',
     'lease': 'paxoskv, follower with a read lease',

@@ -9,7 +9,7 @@ import org.postgresql.PGConnection;
 
 public class Watch {
     // COPY takes no parameters.
-    static final String WATCH = "COPY (SELECT kind, revision, key, value, seen FROM paxos_watch_stream(%s, ARRAY['flags/'], '5 s')) TO STDOUT";
+    static final String WATCH = "COPY (SELECT kind, consistent, key, value, seen FROM paxos_watch_stream(%s, ARRAY['flags/'], '5 s')) TO STDOUT";
     static final Pattern ESCAPE = Pattern.compile("\\\\(.)");
     static final String NULL = "\\N";
     static final Map<String, String> flags = new TreeMap<>();
@@ -34,9 +34,7 @@ public class Watch {
                 case "delete" -> flags.remove(text(row[2]));
             }
             after = row[4].equals(NULL) ? null : Long.valueOf(row[4]);
-            // Other rows are in the middle of a listing or a revision.
-            boolean isConsistent = after != null && (row[1].equals(NULL) || after >= Long.parseLong(row[1]));
-            if (isConsistent && !row[0].equals("idle")) System.out.println(flags);
+            if (row[1].equals("t") && !row[0].equals("idle")) System.out.println(flags);
         }
     }
 

@@ -5,9 +5,9 @@ const { Client } = require('paxoskv');
 async function lead(client, name, lease) {
   console.log(name, 'leads with token', lease.token);
   // The token makes the write harmless if this process is paused and loses the lock.
-  const check = JSON.stringify([{ lock: 'api', token: lease.token }]);
-  const change = JSON.stringify([{ op: 'put', key: 'flags/by', value: `${lease.token} ${name}` }]);
-  while ((await client.write("SELECT paxos_txn($1, $2, '[]', request_id => $3)", [check, change])).succeeded) {
+  const check = { lock: 'api', token: lease.token };
+  const change = { op: 'put', key: 'flags/by', value: `${lease.token} ${name}` };
+  while ((await client.txn([check], [change])).succeeded) {
     await sleep(2000, null, { signal: lease.lost });
   }
 }

@@ -3,10 +3,9 @@ const { Client } = require('paxoskv');
 
 async function main(user, ...nodes) {
   const client = new Client(nodes);
-  const count = "SELECT paxos_increment($1, ttl => '1 hour', request_id => $2)";
   let admitted = 0;
   for (let i = 0; i < 300; i++) {
-    if (Number(await client.write(count, [`rate/${user}`])) <= 500) admitted++;
+    if ((await client.increment(`rate/${user}`, { ttl: 3_600_000 })) <= 500) admitted++;
   }
   console.log(admitted);
   client.close();

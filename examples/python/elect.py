@@ -4,7 +4,6 @@ import sys
 from contextlib import suppress
 
 import paxoskv
-from psycopg.types.json import Jsonb
 
 name, *nodes = sys.argv[1:]
 client = paxoskv.Client(nodes)
@@ -12,7 +11,7 @@ while True:
     with client.elect("api", name) as lease, suppress(paxoskv.Unavailable, paxoskv.UnknownOutcome):
         print(name, "leads with token", lease.token, flush=True)
         # The token makes the write harmless if this process is paused and loses the lock.
-        check = Jsonb([{"lock": "api", "token": lease.token}])
-        change = Jsonb([{"op": "put", "key": "flags/by", "value": f"{lease.token} {name}"}])
-        while lease.held and client.write("SELECT paxos_txn(%s, %s, '[]', request_id => %s)", check, change)["succeeded"]:
+        check: paxoskv.Check = {"lock": "api", "token": lease.token}
+        change: paxoskv.Operation = {"op": "put", "key": "flags/by", "value": f"{lease.token} {name}"}
+        while lease.held and client.txn([check], [change]).succeeded:
             lease.lost.wait(2)

@@ -5,6 +5,5 @@ import sys
 import paxoskv
 
 user, *nodes = sys.argv[1:]
-count = "SELECT paxos_increment(%s, ttl => '1 hour', request_id => %s)"
 with paxoskv.Client(nodes) as client:
-    print(sum(client.write(count, f"rate/{user}") <= 500 for _ in range(300)))
+    print(sum(client.increment(f"rate/{user}", ttl=3600) <= 500 for _ in range(300)))

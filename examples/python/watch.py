@@ -6,13 +6,13 @@ import time
 
 import psycopg
 
-WATCH = "SELECT kind, key, value, seen FROM paxos_watch_stream(%s, '{flags/}')"
+WATCH = "SELECT kind, key, value, seen, consistent FROM paxos_watch_stream(%s, '{flags/}')"
 flags: dict[str, str] = {}
 after = None
 for url in itertools.cycle(sys.argv[1:]):
     try:
         with psycopg.connect(url, autocommit=True, connect_timeout=3) as node:
-            for kind, key, value, seen in node.cursor().stream(WATCH, (after,)):
+            for kind, key, value, seen, consistent in node.cursor().stream(WATCH, (after,)):
                 if kind == "clear":
                     flags.clear()
                 elif kind == "put":
@@ -20,7 +20,7 @@ for url in itertools.cycle(sys.argv[1:]):
                 elif kind == "delete":
                     flags.pop(key, None)
                 after = seen
-                if seen is not None:
+                if consistent:
                     print(flags, flush=True)
     except psycopg.Error as error:
         print(error, file=sys.stderr)

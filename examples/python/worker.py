@@ -6,7 +6,6 @@ import sys
 import time
 
 import paxoskv
-from psycopg.types.json import Jsonb
 
 name, *nodes = sys.argv[1:]
 client = paxoskv.Client(nodes)
@@ -18,19 +17,18 @@ def work(task: str) -> str:
 
 
 def do(job: str, token: int) -> None:
-    [(task,)] = client.read("SELECT paxos_get(%s)", job)
+    task = client.get(job)
     if task is None:  # The previous holder has finished it.
         return
     print(name, "has", job, flush=True)
     # This writes nothing if another worker has taken over the job.
-    check = [{"lock": job, "token": token}, {"key": job, "exists": True}]
-    change = [{"op": "delete", "key": job}, {"op": "put", "key": job.replace("jobs/", "results/", 1), "value": work(task)}]
-    answer = client.write("SELECT paxos_txn(%s, %s, '[]', request_id => %s)", Jsonb(check), Jsonb(change))
-    print(name, "has done" if answer["succeeded"] else "was too late for", job, flush=True)
+    outcome = client.txn([{"lock": job, "token": token}, {"key": job, "exists": True}],
+                         [{"op": "delete", "key": job}, {"op": "put", "key": job.replace("jobs/", "results/", 1), "value": work(task)}])
+    print(name, "has done" if outcome.succeeded else "was too late for", job, flush=True)
 
 
 while True:
-    for (job,) in client.read("SELECT key FROM paxos_prefix('jobs/', 100)"):
+    for job in client.get_prefix("jobs/", limit=100):
         if lock := client.try_lock(job):
             with lock:
                 do(job, lock.token)

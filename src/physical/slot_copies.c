@@ -374,13 +374,15 @@ static void create_copy(const struct control *control, const Original *original)
 static bool should_advance(const ReplicationSlot *copy, const ReplicationSlot *original)
 {
 	const ReplicationSlotPersistentData *old = &copy->data;
-	const ReplicationSlotPersistentData *new = &original->data;
+	const ReplicationSlotPersistentData *next = &original->data;
 
 	if (Max(old->restart_lsn, old->confirmed_flush) > GetXLogReplayRecPtr(NULL))
 		return true;
-	return new->restart_lsn >= old->restart_lsn &&new->confirmed_flush >= old->confirmed_flush &&
-		   (SlotIsPhysical(original) || TransactionIdFollowsOrEquals(new->catalog_xmin, old->catalog_xmin)) &&
-		   memcmp(new, old, sizeof(*new)) != 0;
+	if (next->restart_lsn < old->restart_lsn || next->confirmed_flush < old->confirmed_flush ||
+		(SlotIsLogical(original) && TransactionIdPrecedes(next->catalog_xmin, old->catalog_xmin)))
+		return false;
+	/* Any field counts, whichever the server's version has.  Different padding would only cause a needless write. */
+	return memcmp((const char *) next, (const char *) old, sizeof(*next)) != 0;
 }
 
 static const ReplicationSlot *find_slot(const List *slots, const char *name)

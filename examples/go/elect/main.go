@@ -15,11 +15,10 @@ func lead(client *paxoskv.Client, name string, lease *paxoskv.Lease) error {
 	defer lease.Release()
 	fmt.Println(name, "leads with token", lease.Token)
 	// The token makes the write harmless if this process is paused and loses the lock.
-	check := []map[string]any{{"lock": "api", "token": lease.Token}}
-	change := []map[string]any{{"op": "put", "key": "flags/by", "value": fmt.Sprint(lease.Token, " ", name)}}
-	txn := "SELECT (paxos_txn($1, $2, '[]', request_id => $3) -> 'succeeded')::boolean"
+	check := []paxoskv.Check{{"lock": "api", "token": lease.Token}}
+	change := []paxoskv.Operation{{"op": "put", "key": "flags/by", "value": fmt.Sprint(lease.Token, " ", name)}}
 	for lease.Held() {
-		if done, err := paxoskv.Write[bool](lease.Context(), client, txn, check, change); err != nil || !done {
+		if outcome, err := client.Txn(lease.Context(), check, change, nil); err != nil || !outcome.Succeeded {
 			return err
 		}
 		select {

@@ -1,23 +1,27 @@
-// flag KEY VALUE TTL NODE...: sets a key that expires after TTL.
+// flag KEY VALUE SECONDS NODE...: sets a key that expires.
 package main
 
 import (
 	"context"
 	"log"
 	"os"
+	"time"
 
 	paxoskv "local.invalid/paxoskv/repo.git/clients/go"
 )
 
 func main() {
-	key, value, ttl := os.Args[1], os.Args[2], os.Args[3]
+	key, value := os.Args[1], os.Args[2]
+	ttl, err := time.ParseDuration(os.Args[3] + "s")
+	if err != nil {
+		log.Fatal(err)
+	}
 	client, err := paxoskv.New(os.Args[4:], paxoskv.Options{})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer client.Close()
-	put := "SELECT paxos_put($1, $2::text, ttl => $3::text::interval, request_id => $4)"
-	if _, err := paxoskv.Write[int64](context.Background(), client, put, key, value, ttl); err != nil {
+	if _, err := client.Put(context.Background(), key, value, paxoskv.TTL(ttl)); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -17,8 +17,7 @@ func main() {
 		log.Fatal(err)
 	}
 	defer client.Close()
-	put := "SELECT paxos_put($1::text, $2::text, request_id => $3)"
-	revision, err := paxoskv.Write[int64](context.Background(), client, put, key, value)
+	revision, err := client.Put(context.Background(), key, value)
 	if err != nil {
 		log.Fatal(err) // If the outcome is unknown, the error says so, and has the request ID.
 	}

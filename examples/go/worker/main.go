@@ -7,11 +7,12 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	paxoskv "local.invalid/paxoskv/repo.git/clients/go"
 )
 
@@ -22,30 +23,29 @@ func work(name, task string) string {
 
 func do(ctx context.Context, client *paxoskv.Client, name, job string, lock *paxoskv.Lease) error {
 	defer lock.Release()
-	tasks, err := paxoskv.Read(ctx, client, pgx.RowTo[string], "SELECT value FROM paxos_get_row($1)", job)
-	if err != nil || len(tasks) == 0 { // The previous holder may have finished it.
+	task, exists, err := client.Get(ctx, job)
+	if err != nil || !exists { // The previous holder may have finished it.
 		return err
 	}
 	fmt.Println(name, "has", job)
 	// This writes nothing if another worker has taken over the job.
-	check := []map[string]any{{"lock": job, "token": lock.Token}, {"key": job, "exists": true}}
-	change := []map[string]any{{"op": "delete", "key": job},
-		{"op": "put", "key": "results/" + strings.TrimPrefix(job, "jobs/"), "value": work(name, tasks[0])}}
-	txn := "SELECT (paxos_txn($1, $2, '[]', request_id => $3) -> 'succeeded')::boolean"
-	done, err := paxoskv.Write[bool](ctx, client, txn, check, change)
+	check := []paxoskv.Check{{"lock": job, "token": lock.Token}, {"key": job, "exists": true}}
+	change := []paxoskv.Operation{{"op": "delete", "key": job},
+		{"op": "put", "key": "results/" + strings.TrimPrefix(job, "jobs/"), "value": work(name, task)}}
+	outcome, err := client.Txn(ctx, check, change, nil)
 	if err == nil {
-		fmt.Println(name, map[bool]string{true: "has done", false: "was too late for"}[done], job)
+		fmt.Println(name, map[bool]string{true: "has done", false: "was too late for"}[outcome.Succeeded], job)
 	}
 	return err
 }
 
 // doNext does the first free job, or pauses if there is none.
 func doNext(ctx context.Context, client *paxoskv.Client, name string) error {
-	jobs, err := paxoskv.Read(ctx, client, pgx.RowTo[string], "SELECT key FROM paxos_prefix('jobs/', 100)")
+	jobs, err := client.GetPrefix(ctx, "jobs/", paxoskv.Limit(100))
 	if err != nil {
 		return err
 	}
-	for _, job := range jobs {
+	for _, job := range slices.Sorted(maps.Keys(jobs)) {
 		lock, err := client.TryLock(ctx, job, 10*time.Second)
 		if err != nil {
 			return err

@@ -1,4 +1,5 @@
 // Runs one command of PaxosKV::Libraries with the library of clients/node.
+const { spawn } = require('node:child_process');
 const { once } = require('node:events');
 const { writeSync } = require('node:fs');
 const { setTimeout: sleep } = require('node:timers/promises');
@@ -134,6 +135,36 @@ const commands = {
     say('cache', cache.get('b/3'), cache.revision > first, ...pairs((await news.next()).value));
     const watch = client.watch(['b/"', 'b/2', 'b/3'], { ...at, after: first });
     say('watch', ...[await watch.next(), await watch.next()].flatMap(({ value }) => value.events.map(({ kind, key }) => `${kind}:${key}`)));
+  },
+  async speed() {
+    const driver = new pg.Client(nodes[0]);
+    await driver.connect();
+    const bare = async (text, ...values) => (await driver.query({ text, values, rowMode: 'array' })).rows[0][0];
+    const works = [
+      ['put', 'paxoskv', () => client.put('k', 'v')],
+      ['put', 'driver', () => bare('SELECT paxos_put($1, $2)', 'k', 'v')],
+      ['get', 'paxoskv', () => client.get('k')],
+      ['get', 'driver', () => bare('SELECT paxos_get($1)', 'k')],
+      ['lock', 'paxoskv', async () => (await client.lock('l')).release()],
+      ['lock', 'driver', async () => bare('SELECT paxos_end_lease($1)', await bare('SELECT paxos_lock($1, $2)', 'l', '10 s'))],
+    ];
+    const measure = async (count, call) => {
+      const begun = process.cpuUsage();
+      for (let i = 0; i < count; i++) await call();
+      const { user, system } = process.cpuUsage(begun);
+      return ((user + system) / count).toFixed(1);
+    };
+    for (const [work, system, call] of times(Number(subject), () => works).flat()) say(work, system, await measure(2000, call));
+    await driver.end();
+    const changes = (await client.cache(['cached/'])).changes();
+    await changes.next();
+    for (let round = 0; round < Number(subject); round++) {
+      // Another process writes, so that only the cache's work is counted.
+      const puts = times(500, () => ['-c', "SELECT paxos_put('cached/1', 'new'), pg_sleep(0.002)"]).flat();
+      const written = once(spawn('psql', ['-Xq', nodes[0], ...puts], { stdio: 'ignore' }), 'exit');
+      say('change', 'paxoskv', await measure(400, () => changes.next()));
+      await written;
+    }
   },
   async mistakes() {
     const calls = [

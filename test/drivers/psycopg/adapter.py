@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import os
+import subprocess
 import sys
 import threading
 import time
@@ -240,6 +241,49 @@ def mistakes():
             say("accepted")
         except (TypeError, ValueError):
             say("refused")
+
+
+async def done(result):
+    return await result if is_async else result
+
+
+async def compare(library):
+    async def bare(sql, *parameters):
+        return (await done((await done(driver.execute(sql, parameters))).fetchone()))[0]
+
+    async def bare_lock():
+        await bare("SELECT paxos_end_lease(%s)", await bare("SELECT paxos_lock(%s, %s)", "l", "10 s"))
+
+    async def library_lock():
+        await done((await done(library.lock("l"))).release())
+
+    driver = await done((psycopg.AsyncConnection if is_async else psycopg.Connection).connect(nodes[0], autocommit=True))
+    works = [("put", "paxoskv", lambda: done(library.put("k", "v"))), ("put", "driver", lambda: bare("SELECT paxos_put(%s, %s)", "k", "v")),
+             ("get", "paxoskv", lambda: done(library.get("k"))), ("get", "driver", lambda: bare("SELECT paxos_get(%s)", "k")),
+             ("lock", "paxoskv", library_lock), ("lock", "driver", bare_lock)]
+    for work, system, call in works * int(subject):
+        begun = time.process_time()
+        for _ in range(2000):
+            await call()
+        say(work, system, round((time.process_time() - begun) * 500, 1))
+    changes = (await done(library.cache("cached/"))).changes()
+    step = anext if is_async else next
+    await done(step(changes))
+    for _ in range(int(subject)):
+        # Another process writes, so that only the cache's work is counted.
+        writer = subprocess.Popen(["psql", "-Xq", "-o", os.devnull, nodes[0], *["-c", "SELECT paxos_put('cached/1', 'new'), pg_sleep(0.002)"] * 500])
+        begun, count = time.process_time(), 0
+        while count < 400:
+            count += len(await done(step(changes)))
+        say("change", "paxoskv", round((time.process_time() - begun) * 2500, 1))
+        writer.wait()
+
+
+def speed():
+    if is_async:
+        in_loop(compare, client.target)
+    else:
+        asyncio.run(compare(client))
 
 
 try:

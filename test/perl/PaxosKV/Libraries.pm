@@ -20,6 +20,7 @@ package PaxosKV::Libraries;
 #   crowd NAME        keeps 200 leases, 11 locks, 150 waiters and ten caches until "stop" exists; then prints "held N" and "turn LOCK WAITER"
 #   calls PARTITION   makes each typed call, through connections of its own, and prints the results
 #   mistakes -        makes five calls that are typical mistakes in its language and a correct one, and prints "refused" or "accepted"
+#   speed ROUNDS      prints the measurements of bench/libraries
 #   forks NAME        (Python) uses a client, a lock and a cache in four child processes
 #
 # A command that fails prints "unknown REQUEST_ID", "unavailable" or "error SQLSTATE".  All adapters append to one file, with their

@@ -64,7 +64,7 @@ wait_until_known('none is left', ());
 my $begun = time;
 my $apply = $cluster->worker_pid(1, 'apply');
 kill 'STOP', $apply;
-my @setters = map { $recipes->start($_, 'flag', 1, "flags/$_", 'on', '5 s') } qw(python go);
+my @setters = map { $recipes->start($_, 'flag', 1, "flags/$_", 'on', 5) } qw(python go);
 # On a busy machine, the first flag can expire before the second program has started.
 my %flags;
 $cluster->wait_for('both to wait', sub {
@@ -83,6 +83,12 @@ $cluster->wait_until_formed;
 
 # Node 1 has a call of each chosen, cannot say so, and is killed.
 kill 'STOP', $cluster->worker_pid(1, 'apply');
+$cluster->put(1, 'flags/reports', 'on');
+my $reporter = $recipes->start('node', 'reports', 1, 'ann');
+$cluster->wait_for('two reports', sub { output($reporter) =~ /^report 2$/m });
+kill_program($reporter);
+like($cluster->get(1, 'leader/reports'), qr/^ann$/, 'a leader counts its reports while the flag is on');
+
 my @limiters = map { $recipes->start($_, 'limit', 1, 'alice') } qw(python node);
 $cluster->wait_for('both to count', sub { ($cluster->get(2, 'rate/alice') || 0) >= 2 });
 $recipes->kill_node(1);

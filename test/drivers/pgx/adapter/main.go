@@ -10,9 +10,12 @@ import (
 	"iter"
 	"maps"
 	"os"
+	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -253,6 +256,43 @@ func calls() {
 	say(words...)
 }
 
+// measure returns the microseconds of CPU time for one call.
+func measure(count int, call func()) float64 {
+	var before, after syscall.Rusage
+	must(0, syscall.Getrusage(syscall.RUSAGE_SELF, &before))
+	for range count {
+		call()
+	}
+	must(0, syscall.Getrusage(syscall.RUSAGE_SELF, &after))
+	return float64((after.Utime.Nano()+after.Stime.Nano()-before.Utime.Nano()-before.Stime.Nano())/int64(count)/100) / 10
+}
+
+func speed() {
+	driver, rounds := must(pgx.Connect(ctx, os.Args[8])), must(strconv.Atoi(subject))
+	bare := func(sql string, args ...any) (value any) {
+		must(0, driver.QueryRow(ctx, sql, args...).Scan(&value))
+		return value
+	}
+	for range rounds {
+		say("put paxoskv", measure(2000, func() { must(client.Put(ctx, "k", "v")) }))
+		say("put driver", measure(2000, func() { bare("SELECT paxos_put($1, $2)", "k", "v") }))
+		say("get paxoskv", measure(2000, func() { get("k") }))
+		say("get driver", measure(2000, func() { bare("SELECT paxos_get($1)", "k") }))
+		say("lock paxoskv", measure(2000, func() { must(client.Lock(ctx, "l", ttl)).Release() }))
+		say("lock driver", measure(2000, func() { bare("SELECT paxos_end_lease($1)", bare("SELECT paxos_lock($1, $2)", "l", ttl)) }))
+	}
+	next, _ := iter.Pull(must(client.Cache(ctx, "default", "cached/")).Changes(ctx))
+	next()
+	for range rounds {
+		// Another process writes, so that only the cache's work is counted.
+		writer := exec.Command("psql", append([]string{"-Xq", os.Args[8]},
+			slices.Repeat([]string{"-c", "SELECT paxos_put('cached/1', 'new'), pg_sleep(0.002)"}, 500)...)...)
+		must(0, writer.Start())
+		say("change paxoskv", measure(400, func() { next() }))
+		must(0, writer.Wait())
+	}
+}
+
 func mistakes() {
 	judge := func(_ any, err error) { say(map[bool]string{true: "accepted", false: "refused"}[err == nil]) }
 	judge(paxoskv.Write[int64](ctx, client, "SELECT paxos_increment(@key, request_id => @request_id)", pgx.NamedArgs{"key": "k"}))
@@ -267,5 +307,5 @@ func main() {
 	defer client.Close()
 	map[string]func(){"write": write, "burst": burst, "repeat": repeat, "turns": turns, "elect": elect,
 		"register": register, "cancel": cancel, "cache": cache, "status": status, "read": read, "attempt": attempt,
-		"watch": watch, "ports": ports, "crowd": crowd, "calls": calls, "mistakes": mistakes}[command]()
+		"watch": watch, "ports": ports, "crowd": crowd, "calls": calls, "mistakes": mistakes, "speed": speed}[command]()
 }
