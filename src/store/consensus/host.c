@@ -224,6 +224,13 @@ static void announce_waiters(ConsensusWorker *consensus, bool has_new_entries)
 	}
 }
 
+static bool is_own_command(const ConsensusWorker *consensus, const struct paxos_entry *entry)
+{
+	struct entry_header header;
+
+	return entry_decode_header(entry, &header) && header.session == consensus->session;
+}
+
 /* V6: until the first change of the policy, a chosen command is certain to be applied. */
 static void note_policy(uint64 slot, const struct paxos_entry *entry)
 {
@@ -259,6 +266,8 @@ void host_pump_feed(ConsensusWorker *consensus)
 		if (plog_read(consensus->log, feed->next_slot, &entry, &error) != PLOG_OK)
 			consensus_log_failed(consensus, &error);
 		wrote = true;
+		if (is_own_command(consensus, &entry))
+			consensus->awaited_slot = Max(consensus->awaited_slot, feed->next_slot);
 		if (has_watchers(consensus))
 			gather_ms = GATHER_WATCHED_MS;
 		note_policy(feed->next_slot, &entry);

@@ -154,7 +154,7 @@ const commands = {
       const { user, system } = process.cpuUsage(begun);
       return ((user + system) / count).toFixed(1);
     };
-    for (const [work, system, call] of times(Number(subject), () => works).flat()) say(work, system, await measure(2000, call));
+    for (const [work, system, call] of times(Number(subject), () => works).flat()) say(work, system, await measure(1000, call));
     await driver.end();
     const changes = (await client.cache(['cached/'])).changes();
     await changes.next();

@@ -263,9 +263,9 @@ async def compare(library):
              ("lock", "paxoskv", library_lock), ("lock", "driver", bare_lock)]
     for work, system, call in works * int(subject):
         begun = time.process_time()
-        for _ in range(2000):
+        for _ in range(1000):
             await call()
-        say(work, system, round((time.process_time() - begun) * 500, 1))
+        say(work, system, round((time.process_time() - begun) * 1000, 1))
     changes = (await done(library.cache("cached/"))).changes()
     step = anext if is_async else next
     await done(step(changes))

@@ -274,12 +274,12 @@ func speed() {
 		return value
 	}
 	for range rounds {
-		say("put paxoskv", measure(2000, func() { must(client.Put(ctx, "k", "v")) }))
-		say("put driver", measure(2000, func() { bare("SELECT paxos_put($1, $2)", "k", "v") }))
-		say("get paxoskv", measure(2000, func() { get("k") }))
-		say("get driver", measure(2000, func() { bare("SELECT paxos_get($1)", "k") }))
-		say("lock paxoskv", measure(2000, func() { must(client.Lock(ctx, "l", ttl)).Release() }))
-		say("lock driver", measure(2000, func() { bare("SELECT paxos_end_lease($1)", bare("SELECT paxos_lock($1, $2)", "l", ttl)) }))
+		say("put paxoskv", measure(1000, func() { must(client.Put(ctx, "k", "v")) }))
+		say("put driver", measure(1000, func() { bare("SELECT paxos_put($1, $2)", "k", "v") }))
+		say("get paxoskv", measure(1000, func() { get("k") }))
+		say("get driver", measure(1000, func() { bare("SELECT paxos_get($1)", "k") }))
+		say("lock paxoskv", measure(1000, func() { must(client.Lock(ctx, "l", ttl)).Release() }))
+		say("lock driver", measure(1000, func() { bare("SELECT paxos_end_lease($1)", bare("SELECT paxos_lock($1, $2)", "l", ttl)) }))
 	}
 	next, _ := iter.Pull(must(client.Cache(ctx, "default", "cached/")).Changes(ctx))
 	next()
