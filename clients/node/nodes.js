@@ -1,8 +1,9 @@
 // The connections of a client: their limit, the choice of a node, retries, and request IDs.
 'use strict';
 
-const { randomUUID } = require('node:crypto');
+const { randomBytes } = require('node:crypto');
 const { setMaxListeners } = require('node:events');
+const { performance } = require('node:perf_hooks');
 const pg = require('pg');
 
 /** @import * as api from './index' */
@@ -47,6 +48,15 @@ class UnknownOutcome extends Error {
 
 const now = () => performance.now();
 
+let randomPool = '';
+
+function randomDigits() {
+  randomPool ||= randomBytes(128 * ID_RANDOM_DIGITS).toString('hex');
+  const digits = randomPool.slice(0, ID_RANDOM_DIGITS);
+  randomPool = randomPool.slice(ID_RANDOM_DIGITS);
+  return digits;
+}
+
 /** A connection that the program supplies may come from another copy of pg, with other classes. @type {(error: any) => boolean} */
 const isAnswer = (error) => typeof error?.severity === 'string';
 
@@ -82,7 +92,10 @@ class Connection {
   driver;
   /** @type {NodeJS.Timeout | undefined} */
   #alarm;
+  #ringsAt = Infinity;
   #onInterrupt = () => {};
+  /** @type {Map<string, string>} */
+  #qualified = new Map();
 
   /** @param {number} node */
   constructor(node) {
@@ -106,17 +119,21 @@ class Connection {
     }
   }
 
-  /** Describes one of the library's statements, in which @ stands for the extension's schema. @param {string} sql @param {unknown[]} values */
-  statement(sql, values) {
-    return { text: sql.split('@').join(this.schema), values, rowMode: 'array', types: AS_TEXT };
+  /**
+   * Describes one of the library's statements, in which @ stands for the extension's schema.
+   * @param {string} sql @param {unknown[]} values @param {unknown} [callback]
+   */
+  statement(sql, values, callback) {
+    if (!this.#qualified.has(sql)) this.#qualified.set(sql, sql.split('@').join(this.schema));
+    return { text: this.#qualified.get(sql), values, rowMode: 'array', types: AS_TEXT, callback };
   }
 
   /** @param {string} sql @param {unknown[]} values @returns {Promise<string[][]>} */
   query(sql, values = []) {
     return new Promise((resolve, reject) => {
-      this.driver.query(this.statement(sql, values), (/** @type {Error} */ error, /** @type {pg.QueryResult} */ result) =>
-        error ? reject(error) : resolve(result.rows),
-      );
+      /** @type {(error: Error, result: pg.QueryResult) => void} */
+      const callback = (error, result) => (error ? reject(error) : resolve(result.rows));
+      this.driver.query(this.statement(sql, values, callback));
     });
   }
 
@@ -132,12 +149,26 @@ class Connection {
     return this.isInDoubt(error) || hasState(error, ...REFUSED);
   }
 
-  /** While the connection is in use, this timer also keeps the program running. @param {number} deadline */
+  /**
+   * One timer serves many statements, and is set again if it rings too early.  While the connection is in use, it keeps the program running.
+   * @param {number} deadline
+   */
   setDeadline(deadline) {
-    clearTimeout(this.#alarm);
     this.deadline = deadline;
-    if (deadline < Infinity) this.#alarm = setTimeout(this.interrupt, Math.min(Math.ceil(deadline - now()) + 1, MAX_DELAY));
+    if (deadline < this.#ringsAt) {
+      clearTimeout(this.#alarm);
+      this.#ringsAt = deadline;
+      this.#alarm = setTimeout(this.#ring, Math.min(Math.ceil(deadline - now()), MAX_DELAY));
+    }
+    if (deadline < Infinity) this.#alarm?.ref();
+    else this.#alarm?.unref();
   }
+
+  #ring = () => {
+    this.#ringsAt = Infinity;
+    if (now() >= this.deadline) this.interrupt();
+    else this.setDeadline(this.deadline);
+  };
 
   /** Makes the running statement fail. */
   interrupt = () => {
@@ -215,7 +246,7 @@ class Nodes {
     const attempt = async (/** @type {Connection} */ connection) => {
       for (let replacements = 0; ; replacements++) {
         if (!request.id && now() >= this.#idStemExpires) await this.#fetchIdStem(connection);
-        request.id ||= this.#idStem + randomUUID().replaceAll('-', '');
+        request.id ||= this.#idStem + randomDigits();
         try {
           return await statement(connection, request.id);
         } catch (error) {

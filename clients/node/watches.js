@@ -32,7 +32,7 @@ class Stream {
       const received = now();
       // Rows that have waited in a buffer, as during a pause of this process, say nothing about the present.
       if (connection.isBroken || received > connection.deadline) return connection.interrupt();
-      if (received + patience > connection.deadline + 10) connection.setDeadline(received + patience);
+      connection.setDeadline(received + patience);
       if (kind === 'clear') changes = { revision: 0, reset: true, events: [] };
       else if (kind !== 'idle') changes.events.push({ kind, key, value, revision: Number(revision) });
       if (consistent !== 't') return;

@@ -6,6 +6,7 @@ of suspending, so run() completes them without an event loop."""
 from __future__ import annotations
 
 import asyncio
+import math
 import socket
 import threading
 from collections import deque
@@ -59,6 +60,8 @@ class Tasks:
         return await result
 
     async def wait(self, flag: Flag, deadline: float) -> bool:
+        if deadline == math.inf:
+            return bool(await flag.wait())
         # Before Python 3.12, wait_for() can swallow a cancellation.
         waiter = asyncio.ensure_future(flag.wait())
         try:

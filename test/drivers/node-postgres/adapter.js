@@ -154,15 +154,19 @@ const commands = {
       const { user, system } = process.cpuUsage(begun);
       return ((user + system) / count).toFixed(1);
     };
+    for (const [, , call] of works) await measure(3000, call); // until the compiler has done its work
     for (const [work, system, call] of times(Number(subject), () => works).flat()) say(work, system, await measure(1000, call));
     await driver.end();
     const changes = (await client.cache(['cached/'])).changes();
     await changes.next();
     for (let round = 0; round < Number(subject); round++) {
       // Another process writes, so that only the cache's work is counted.
-      const puts = times(500, () => ['-c', "SELECT paxos_put('cached/1', 'new'), pg_sleep(0.002)"]).flat();
+      const puts = times(1000, (n) => ['-c', `SELECT paxos_put('cached/${n}', 'new')`]).flat();
       const written = once(spawn('psql', ['-Xq', nodes[0], ...puts], { stdio: 'ignore' }), 'exit');
-      say('change', 'paxoskv', await measure(400, () => changes.next()));
+      const follow = async () => {
+        for (let count = 0; count < 1000; ) count += (await changes.next()).value.size;
+      };
+      say('change', 'paxoskv', (await measure(1, follow)) / 1000);
       await written;
     }
   },

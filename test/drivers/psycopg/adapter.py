@@ -271,11 +271,11 @@ async def compare(library):
     await done(step(changes))
     for _ in range(int(subject)):
         # Another process writes, so that only the cache's work is counted.
-        writer = subprocess.Popen(["psql", "-Xq", "-o", os.devnull, nodes[0], *["-c", "SELECT paxos_put('cached/1', 'new'), pg_sleep(0.002)"] * 500])
+        writer = subprocess.Popen(["psql", "-Xq", "-o", os.devnull, nodes[0], *(f"-cSELECT paxos_put('cached/{n}', 'new')" for n in range(1000))])
         begun, count = time.process_time(), 0
-        while count < 400:
+        while count < 1000:
             count += len(await done(step(changes)))
-        say("change", "paxoskv", round((time.process_time() - begun) * 2500, 1))
+        say("change", "paxoskv", round((time.process_time() - begun) * 1000, 1))
         writer.wait()
 
 

@@ -285,10 +285,17 @@ func speed() {
 	next()
 	for range rounds {
 		// Another process writes, so that only the cache's work is counted.
-		writer := exec.Command("psql", append([]string{"-Xq", os.Args[8]},
-			slices.Repeat([]string{"-c", "SELECT paxos_put('cached/1', 'new'), pg_sleep(0.002)"}, 500)...)...)
+		writer := exec.Command("psql", "-Xq", os.Args[8])
+		for n := range 1000 {
+			writer.Args = append(writer.Args, fmt.Sprintf("-cSELECT paxos_put('cached/%d', 'new')", n))
+		}
 		must(0, writer.Start())
-		say("change paxoskv", measure(400, func() { next() }))
+		say("change paxoskv", measure(1, func() {
+			for count := 0; count < 1000; {
+				news, _ := next()
+				count += len(news)
+			}
+		})/1000)
 		must(0, writer.Wait())
 	}
 }
