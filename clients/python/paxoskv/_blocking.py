@@ -26,8 +26,8 @@ def _blocking(method: Callable[Concatenate[Any, P], Awaitable[T]]) -> Callable[C
     return wraps(method)(lambda self, /, *arguments, **options: run(method(self._core, *arguments, **options)))
 
 
-def _iterating(method: Callable[Concatenate[Any, P], AsyncGenerator[T]]) -> Callable[Concatenate[Any, P], Generator[T]]:
-    def iterate(self: Any, /, *arguments: P.args, **options: P.kwargs) -> Generator[T]:
+def _iterating(method: Callable[Concatenate[Any, P], AsyncGenerator[T, None]]) -> Callable[Concatenate[Any, P], Generator[T, None, None]]:
+    def iterate(self: Any, /, *arguments: P.args, **options: P.kwargs) -> Generator[T, None, None]:
         items = method(self._core, *arguments, **options)
         try:
             while True:

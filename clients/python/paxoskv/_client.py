@@ -187,7 +187,7 @@ class AsyncClient:
                 raise
             await lease.release()
 
-    async def watch(self, *prefixes: str, after: int | None = None, partition: str = "default") -> AsyncGenerator[Changes]:
+    async def watch(self, *prefixes: str, after: int | None = None, partition: str = "default") -> AsyncGenerator[Changes, None]:
         """Yields the changes after a revision, or else all keys and then their changes, until the client is closed."""
         nodes = self._keeper.nodes
         try:

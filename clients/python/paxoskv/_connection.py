@@ -8,7 +8,7 @@ import socket
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from time import monotonic
-from typing import Any
+from typing import Any, TypeAlias
 
 import psycopg
 from psycopg import pq
@@ -17,7 +17,7 @@ from psycopg.errors import error_from_result
 
 from ._runtime import Runtime
 
-Result = pq.abc.PGresult
+Result: TypeAlias = pq.abc.PGresult
 Row = list[Any]
 
 # With the first setting, the server ends a statement whose connection was closed.  A cancel request would need a node that answers.

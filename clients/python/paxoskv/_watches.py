@@ -46,7 +46,7 @@ class Watch:
         self._connection: Connection | None = None
         self._failed_node: int | None = None
 
-    async def follow(self, once: bool = False) -> AsyncGenerator[Changes]:
+    async def follow(self, once: bool = False) -> AsyncGenerator[Changes, None]:
         """Yields each consistent point, even without events.  Only the first one has a deadline."""
         nodes, deadline = self.nodes, monotonic() + self.nodes.timeout
         while not self.stopped.is_set() and not nodes.closed.is_set():
@@ -80,7 +80,7 @@ class Watch:
         if connection := self._connection:
             connection.interrupt()
 
-    async def _poll(self, deadline: float) -> AsyncGenerator[Changes]:
+    async def _poll(self, deadline: float) -> AsyncGenerator[Changes, None]:
         """Gives its connection back before a slow reader can hold it up."""
         answer = [changes async for changes in self._stream(0, deadline)]
         received = monotonic()
@@ -89,7 +89,7 @@ class Watch:
                 self.confirmed = received
             yield changes
 
-    async def _stream(self, wait: float, deadline: float) -> AsyncGenerator[Changes]:
+    async def _stream(self, wait: float, deadline: float) -> AsyncGenerator[Changes, None]:
         async def begin(connection: Connection) -> Row | None:
             if not connection.is_read_committed:
                 await connection.query("BEGIN ISOLATION LEVEL READ COMMITTED")
@@ -172,7 +172,7 @@ class AsyncCache:
                     raise self._failure or Unavailable(f"the cache has not reached revision {revision}")
                 changed.clear()
 
-    async def changes(self) -> AsyncGenerator[dict[str, str | None]]:
+    async def changes(self) -> AsyncGenerator[dict[str, str | None], None]:
         """Yields all keys, and then those that have changed since, with None for a deleted one.  It ends when the cache is closed."""
         with self._reading({}) as changed:
             with self._lock():
@@ -188,7 +188,7 @@ class AsyncCache:
         if self._failure:
             raise self._failure
 
-    async def snapshots(self) -> AsyncGenerator[dict[str, str]]:
+    async def snapshots(self) -> AsyncGenerator[dict[str, str], None]:
         """Yields a snapshot now and after each change.  A slow reader skips to the latest."""
         async with aclosing(self.changes()) as changes:
             async for _ in changes:

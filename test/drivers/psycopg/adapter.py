@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 import paxoskv
 import psycopg
@@ -258,16 +259,16 @@ async def compare(library):
         await done((await done(library.lock("l"))).release())
 
     driver = await done((psycopg.AsyncConnection if is_async else psycopg.Connection).connect(nodes[0], autocommit=True))
-    works = [("put", "paxoskv", lambda: done(library.put("k", "v"))), ("put", "driver", lambda: bare("SELECT paxos_put(%s, %s)", "k", "v")),
-             ("get", "paxoskv", lambda: done(library.get("k"))), ("get", "driver", lambda: bare("SELECT paxos_get(%s)", "k")),
-             ("lock", "paxoskv", library_lock), ("lock", "driver", bare_lock)]
+    works: list = [("put", "paxoskv", lambda: done(library.put("k", "v"))), ("put", "driver", lambda: bare("SELECT paxos_put(%s, %s)", "k", "v")),
+                   ("get", "paxoskv", lambda: done(library.get("k"))), ("get", "driver", lambda: bare("SELECT paxos_get(%s)", "k")),
+                   ("lock", "paxoskv", library_lock), ("lock", "driver", bare_lock)]
     for work, system, call in works * int(subject):
         begun = time.process_time()
         for _ in range(1000):
             await call()
         say(work, system, round((time.process_time() - begun) * 1000, 1))
     changes = (await done(library.cache("cached/"))).changes()
-    step = anext if is_async else next
+    step: Any = anext if is_async else next
     await done(step(changes))
     for _ in range(int(subject)):
         # Another process writes, so that only the cache's work is counted.
