@@ -225,65 +225,36 @@ COMMENT ON COLUMN paxoskv.leases.lock IS 'name of the lock, if the lease was cre
 COMMENT ON COLUMN paxoskv.locks.token IS 'fencing token, which increases with each holder; it can be used in place of the lease';
 COMMENT ON COLUMN paxoskv.locks.lease IS 'the lease that owns the lock';
 
-ALTER FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) RENAME TO paxos_old_watch;
-ALTER FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) RENAME TO paxos_old_watch_stream;
+-- CREATE OR REPLACE cannot add a column, and DROP would lose the functions' privileges and fail if a user's view calls them.
+UPDATE pg_catalog.pg_proc SET
+	proargnames = proargnames OPERATOR(pg_catalog.||) '{consistent}'::pg_catalog.text[],
+	proallargtypes = proallargtypes OPERATOR(pg_catalog.||) '{boolean}'::pg_catalog.regtype[]::pg_catalog.oid[],
+	proargmodes = proargmodes OPERATOR(pg_catalog.||) '{o}'::pg_catalog."char"[]
+WHERE oid IN ('@extschema@.paxos_watch(bigint, text, interval, text, text)'::pg_catalog.regprocedure::pg_catalog.oid,
+	'@extschema@.paxos_watch_stream(bigint, text[], interval, text, text)'::pg_catalog.regprocedure::pg_catalog.oid);
 
-CREATE FUNCTION @extschema@.paxos_watch(
-	after_revision bigint DEFAULT NULL, prefix text DEFAULT '', max_wait interval DEFAULT '30 s',
-	partition text DEFAULT 'default', consistency text DEFAULT NULL,
-	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint,
-	OUT consistent boolean)
-RETURNS SETOF record
-AS 'MODULE_PATHNAME', 'paxos_watch'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
+GRANT EXECUTE ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval), @extschema@.paxos_lease_try_lock(bigint, text),
+	@extschema@.paxos_lease_unlock(bigint, text) TO paxoskv_locker;
 
-COMMENT ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) IS
-	'returns the changes to keys after a revision, waiting for the first; pass the last "seen" to the next call';
-
-REVOKE ALL ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) FROM PUBLIC;
-
-CREATE FUNCTION @extschema@.paxos_watch_stream(
-	after_revision bigint DEFAULT NULL, prefixes text[] DEFAULT '{""}', max_wait interval DEFAULT '30 s',
-	partition text DEFAULT 'default', consistency text DEFAULT NULL,
-	OUT kind text, OUT revision bigint, OUT key text, OUT value text, OUT create_revision bigint, OUT seen bigint,
-	OUT consistent boolean)
-RETURNS SETOF record
-AS 'MODULE_PATHNAME', 'paxos_watch_stream'
-LANGUAGE C VOLATILE PARALLEL UNSAFE;
-
-COMMENT ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) IS
-	'sends each change to keys after a revision to the client as it happens; pass the last "seen" to resume';
-
-REVOKE ALL ON FUNCTION @extschema@.paxos_watch_stream(bigint, text[], interval, text, text) FROM PUBLIC;
-
--- Each new function goes to the roles that may call its older form.
+-- A grant in this script records the function's whole ACL as its initial privileges, which pg_dump omits.  Users' grants must not be among them.
 DO $$
 DECLARE
-	statement pg_catalog.text;
+	function record;
+	own pg_catalog.oid[];
 BEGIN
-	FOR statement IN
-		SELECT pg_catalog.concat('GRANT EXECUTE ON FUNCTION ', f.newer::pg_catalog.regprocedure, ' TO ',
-			CASE WHEN a.grantee OPERATOR(pg_catalog.=) 0::pg_catalog.oid THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::pg_catalog.text END,
-			CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' END)
-		FROM (VALUES
-			('@extschema@.paxos_old_watch(bigint, text, interval, text, text)', '@extschema@.paxos_watch(bigint, text, interval, text, text)'),
-			('@extschema@.paxos_old_watch_stream(bigint, text[], interval, text, text)',
-				'@extschema@.paxos_watch_stream(bigint, text[], interval, text, text)'),
-			('@extschema@.paxos_lock(text, interval)', '@extschema@.paxos_lease_lock(bigint, text, interval)'),
-			('@extschema@.paxos_try_lock(text, interval)', '@extschema@.paxos_lease_try_lock(bigint, text)'),
-			('@extschema@.paxos_unlock(text)', '@extschema@.paxos_lease_unlock(bigint, text)')) AS f (older, newer),
-			pg_catalog.pg_proc AS p, pg_catalog.aclexplode(p.proacl) AS a
-		WHERE p.oid OPERATOR(pg_catalog.=) f.older::pg_catalog.regprocedure::pg_catalog.oid
+	FOR function IN SELECT tableoid, oid, proowner FROM pg_catalog.pg_proc WHERE oid = ANY (ARRAY['@extschema@.paxos_lease(interval, text)',
+		'@extschema@.paxos_request_id()', '@extschema@.paxos_request_id(boolean)']::pg_catalog.regprocedure[]::pg_catalog.oid[])
 	LOOP
-		EXECUTE statement;
+		EXECUTE pg_catalog.concat('GRANT EXECUTE ON FUNCTION ', function.oid::pg_catalog.regprocedure, ' TO paxoskv_locker');
+		own := ARRAY[function.proowner, 'paxoskv_writer'::pg_catalog.regrole::pg_catalog.oid, 'paxoskv_locker'::pg_catalog.regrole::pg_catalog.oid];
+		UPDATE pg_catalog.pg_init_privs
+		SET initprivs = ARRAY(SELECT item FROM pg_catalog.unnest(initprivs) AS item, pg_catalog.aclexplode(ARRAY[item]) AS a WHERE a.grantee = ANY (own))
+		WHERE classoid = function.tableoid AND objoid = function.oid;
+		DELETE FROM pg_catalog.pg_shdepend WHERE deptype = 'i' AND classid = function.tableoid AND objid = function.oid AND refobjid <> ALL (own)
+			AND dbid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database());
 	END LOOP;
 END
 $$;
-
-DROP FUNCTION @extschema@.paxos_old_watch(bigint, text, interval, text, text),
-	@extschema@.paxos_old_watch_stream(bigint, text[], interval, text, text);
-GRANT EXECUTE ON FUNCTION @extschema@.paxos_lease(interval, text), @extschema@.paxos_request_id(), @extschema@.paxos_request_id(boolean)
-	TO paxoskv_locker;
 
 -- ---------------------------------------------------------------- other changes
 

@@ -106,6 +106,41 @@ is(join(' ', map { $_->{state} } $cluster->answers_of($waiters[0], @holders)), '
 is($cluster->query(1, "SELECT count(*) FROM paxoskv.kv WHERE key LIKE 'busy/%' OR create_revision = $token"), 0, '... leaving no row behind');
 value($waiters[0], q{SELECT paxos_unlock('busy')});
 
+# ---------------------------------------------------------------- locks that belong to a lease (K19)
+
+my ($ann, $bob) = map { value($client, q{SELECT paxos_lease('1 h')}) } 1, 2;
+$token = value($client, "SELECT paxos_lease_lock($ann, 'owned')");
+$waiters[0]->send(q{SELECT paxos_lock('owned')});
+wait_for_queue('owned', 2);
+$waiters[1]->send("SELECT paxos_lease_lock($bob, 'owned')");
+wait_for_queue('owned', 3);
+value($other, "SELECT paxos_lease_unlock($ann, 'owned'), paxos_lease_lock($ann, 'owned', '0')");
+cmp_ok(($cluster->answers_of($waiters[0]))[0]->{value}, '>', $token, 'a lock passes on although its lease lasts, and has joined the queue again');
+value($waiters[0], q{SELECT paxos_unlock('owned')});
+$token = ($cluster->answers_of($waiters[1]))[0]->{value};
+is(value($other, "SELECT paxos_lease_lock($bob, 'owned')"), $token, 'a retry on another node returns the same token');
+
+# Node 2 still has the place when it is asked.
+my $behind = $cluster->patient_client(2);
+$cluster->wait_until_equal;
+$cluster->suspend_worker(2, 'apply worker');
+value($client, "SELECT paxos_lease_unlock($bob, 'owned')");
+$behind->send("SELECT paxos_lease_lock($bob, 'owned', '0')");
+$behind->await(0.3);
+$cluster->resume(2);
+is(($cluster->answers_of($behind))[0]->{value} // '', '', 'a node that is behind does not grant a lock that was released');
+
+# Each holder goes on until its token no longer finds the lease, which has to be closed first.
+$token = value($client, "SELECT paxos_lease_lock($ann, 'owned')");
+$_->send("DO \$\$ BEGIN LOOP PERFORM paxos_lease_put($token, 'busy/' || (random() * 500)::int, ''); END LOOP; END \$\$") for @holders;
+$cluster->wait_for('the holders to write', sub { $cluster->query(1, "SELECT count(*) > 50 FROM paxos_prefix('busy/')") eq 't' });
+$commands = commands(2);
+is(value($behind, "SELECT paxos_end_lease($token), (SELECT count(*) FROM paxos_prefix('busy/'))"), "t\t0", 'a busy lease can be ended by its token');
+cmp_ok(commands(2) - $commands, '<=', 3, '... with three commands at most');
+is(join(' ', map { $_->{state} } $cluster->answers_of(@holders)), '42704 42704 42704 42704', '... after which the token is useless');
+value($client, "SELECT paxos_end_lease($bob)");
+is($cluster->query(1, "SELECT count(*) FROM paxoskv.kv WHERE key ~ '^(lock|number|key|closed)/'"), 0, '... and no row is left');
+
 # ---------------------------------------------------------------- finding a lease among many
 
 value($client, q{SELECT count(paxos_lease_put(paxos_lease('1 h'), 'sessions/' || i, '')) FROM generate_series(1, 300) AS i});

@@ -160,6 +160,16 @@ command_like(\@pg_dump, qr/^GRANT .*\bpaxos_sync\b.* TO PUBLIC;/m, '... and one 
 is($cluster->answer(1, 'DROP OWNED BY leaver; DROP ROLE leaver')->{state}, '00000', '... and such a grantee can be dropped');
 drop_extension();
 
+create_extension('0.7.0');
+$cluster->query(1, q{
+	GRANT EXECUTE ON FUNCTION paxos_lease, paxos_watch TO auditor;
+	CREATE VIEW own_watch AS SELECT * FROM paxos_watch(NULL, '', '0');
+	ALTER EXTENSION paxoskv UPDATE});
+command_like(\@pg_dump, qr/^GRANT .*\b$_\(.* TO auditor;/m, "after the update from 0.7.0, a dump has the user's grant on $_") for qw(paxos_lease paxos_watch);
+like($cluster->query(1, "SELECT pg_get_viewdef('own_watch')"), qr/paxos_watch\(/, '... and a view that calls a changed function stays');
+is($cluster->answer(1, 'DROP VIEW own_watch; DROP OWNED BY auditor; DROP ROLE auditor')->{state}, '00000', '... and the grantee can be dropped');
+drop_extension();
+
 create_extension('0.4.0');
 $cluster->query(1, 'CREATE VIEW own_history AS TABLE paxoskv.definitions');
 is($cluster->try(1, 'ALTER EXTENSION paxoskv UPDATE; TABLE own_history')->{state}, '00000', "UPDATE keeps a user's view on the former DDL history");

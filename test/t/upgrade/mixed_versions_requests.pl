@@ -23,9 +23,12 @@ $cluster->at_once((q{SELECT count(paxos_put('k', '', request_id => gen_random_uu
 $cluster->query(1, q{SELECT paxos_put('timer', '', ttl => '1 s')});
 $cluster->wait_for('the key to expire', sub { $cluster->get(1, 'timer') eq '' });
 is($cluster->query(1, $has_rule), 0, 'an upgraded leader keeps the old rule while a member runs 0.7.0');
+my $lock = q{SELECT paxos_lease_lock(paxos_lease('1 h'), 'new') > 0};
+is($cluster->try(1, $lock)->{state}, '55000', '... and refuses a lock that belongs to a lease (K19)');
 
 $cluster->restart_with(undef, 3);
 $cluster->comes_to_show($_, $has_rule, 1, "node $_ has the new rule once all are upgraded") for $cluster->ids;
+is($cluster->query(1, $lock), 't', '... and the lock works');
 is($cluster->query(3, $charge), 1, 'an ID that 0.7.0 has stored is still remembered');
 is($cluster->query(1, 'SELECT count(*) FILTER (WHERE agrees) FROM paxos_verify()'), 3, 'the nodes agree');
 
