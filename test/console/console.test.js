@@ -352,7 +352,12 @@ pageTest("locks show their holder and their queue", "locks", async (page) => {
 	await sql(1, "SELECT paxos_lease_put(paxos_lease('3 hours'), 'leased', 'x')");
 	await page.sees("TTL 3 h");
 	await sql(1, "SELECT paxos_lease_lock(paxos_lease('4 hours'), 'of a lease')");
-	await page.getByRole("row").filter({ hasText: "of a lease" }).filter({ hasText: "TTL 4 h" }).getByText("Holds").waitFor();
+	await page
+		.getByRole("row")
+		.filter({ hasText: "of a lease" })
+		.filter({ hasText: "TTL 4 h" })
+		.getByText("Holds")
+		.waitFor();
 });
 
 pageTest("a partition shows its quota and grants", "keys", async (page) => {

@@ -60,7 +60,7 @@ subtest 'rows' => sub {
 
 	is(rows(start(copy => "COPY (SELECT key, kind FROM paxos_watch_stream($first, '{a/,c/}', '1 h')) TO STDOUT"), 2), 'c/2 put, a/1 delete',
 		'COPY resumes from a revision');
-	is(query("SELECT * FROM paxos_watch_stream($first, '{\"\"}', '0')") =~ s/\d+\z//r, query("SELECT * FROM paxos_watch($first)") =~ s/\d+\z//r,
+	is(query("SELECT * FROM paxos_watch_stream($first, '{\"\"}', '0')") =~ s/\d+\|t\z//r, query("SELECT * FROM paxos_watch($first)") =~ s/\d+\|t\z//r,
 		'the rows are those of paxos_watch()');
 	is(rows(start(idle => q{SELECT kind FROM paxos_watch_stream(paxos_sync(), '{none}', '10 ms')}), 3), 'idle, idle, idle', 'a quiet stream says so');
 };
