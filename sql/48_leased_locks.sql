@@ -11,7 +11,7 @@ CREATE FUNCTION pg_temp.holds(name text, token bigint) RETURNS boolean LANGUAGE 
 SELECT paxos_lease_lock(:ann, 'a/b') AS token, paxos_lease_try_lock(:ann, 'other') AS other \gset
 SELECT paxos_lease_lock(:ann, 'a/b') = :token AS same, paxos_lease_try_lock(:ann, 'a/b') = :token AS same, :other > :token AS rises;
 SELECT keys FROM paxoskv.leases WHERE lease = :ann;
-SELECT pid = pg_backend_pid() AS shown FROM paxoskv.lease_sessions WHERE lease = :ann;
+SELECT count(*) AS tied_to_the_session FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid();
 
 -- A waiter keeps its place after max_wait and after lock_timeout.  A failed attempt takes none, and other forms of the lock are excluded.
 SELECT paxos_lease_try_lock(:cat, 'a/b'), paxos_try_lock('a/b'), paxos_try_lock('a/b', '1 hour'), paxos_unlock('a/b');
@@ -28,7 +28,8 @@ SELECT pg_temp.holds('a/b', :token) AS holder, pg_temp.holds('a/b', :next) AS wa
 	pg_temp.holds('other', :token) AS other_lock;
 
 -- Unlocking leaves the lease and its other locks.  A lease that comes back is the last in the queue.
-SELECT paxos_lease_unlock(:ann, 'a/b'), paxos_lease_unlock(:ann, 'a/b') AS again, paxos_lease_lock(:ann, 'a/b', '0');
+SELECT paxos_lease_unlock('other', :token) AS other_lock, paxos_lease_unlock('a/b', :token), paxos_lease_lock(:ann, 'a/b', '0'),
+	paxos_lease_unlock('a/b', :token) AS again;
 SELECT paxos_lease_lock(:bob, 'a/b') = :next AS granted, pg_temp.holds('a/b', :token) AS former_holder, paxos_end_lease(:token) AS by_old_token;
 SELECT paxos_lease_try_lock(:cat, 'a/b') AS leaves_the_queue;
 TABLE queue;
@@ -43,7 +44,7 @@ SELECT paxos_end_lease(:ann);
 
 -- The lease can belong to the connection, and can wait behind a lock that is its own lease.
 SELECT paxos_lease() AS own, paxos_lock('a/b', '1 hour') AS first \gset
-SELECT paxos_lease_lock(:own, 'a/b', '0'), paxos_lease_unlock(:first, 'a/b');
+SELECT paxos_lease_lock(:own, 'a/b', '0'), paxos_lease_unlock('a/b', :first);
 TABLE queue;
 SELECT paxos_unlock('a/b'), paxos_lease_lock(:own, 'a/b') > :first AS granted, paxos_unlock('a/b') AS not_by_name, paxos_end_lease(:own);
 
@@ -64,7 +65,7 @@ SELECT paxos_lease_lock(:own, 'mine/1') > 0 AS granted, paxos_keep_alive(:own) >
 \set VERBOSITY sqlstate
 SELECT paxos_lease_lock(:own, 'yours');
 SELECT paxos_lease_lock(:cat, 'mine/2');
-SELECT paxos_lease_unlock(:cat, 'isolated');
+SELECT paxos_lease_unlock('isolated', :token);
 SELECT paxos_end_lease(:token);
 SELECT paxos_end_lease(:own);
 RESET ROLE;
@@ -76,7 +77,7 @@ SELECT paxos_lease_lock(NULL, 'a');
 SELECT paxos_lease_lock(:cat, '');
 SELECT paxos_lease_lock(:ann, 'a');
 SELECT paxos_lease_lock(paxos_lock('b'), 'a');
-SELECT paxos_unlock('b'), paxos_lease_unlock(:ann, 'a'), paxos_end_lease(:cat);
+SELECT paxos_unlock('b'), paxos_lease_unlock('a', 0), paxos_end_lease(:cat);
 
 -- Nothing is left behind.
 SELECT key FROM paxoskv.kv WHERE partition = 'paxoskv:leases' AND key ~ '^(lease|lock|number|key)/';

@@ -165,7 +165,7 @@ RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_lease_try_lock'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-CREATE FUNCTION @extschema@.paxos_lease_unlock(lease bigint, name text)
+CREATE FUNCTION @extschema@.paxos_lease_unlock(name text, token bigint)
 RETURNS boolean
 AS 'MODULE_PATHNAME', 'paxos_lease_unlock'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -174,11 +174,11 @@ COMMENT ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval) IS
 	'acquires a lock for a lease and returns its fencing token; after max_wait, returns NULL and keeps its place in the queue';
 COMMENT ON FUNCTION @extschema@.paxos_lease_try_lock(bigint, text) IS
 	'acquires a lock for a lease if it is free and returns its fencing token, or NULL otherwise';
-COMMENT ON FUNCTION @extschema@.paxos_lease_unlock(bigint, text) IS
-	'releases the lock of a lease, or its place in the queue, and returns true if it had one';
+COMMENT ON FUNCTION @extschema@.paxos_lease_unlock(text, bigint) IS
+	'releases a lock that belongs to a lease, and returns true if it still had that token';
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval), @extschema@.paxos_lease_try_lock(bigint, text),
-	@extschema@.paxos_lease_unlock(bigint, text) FROM PUBLIC;
+	@extschema@.paxos_lease_unlock(text, bigint) FROM PUBLIC;
 
 CREATE OR REPLACE VIEW paxoskv.leases WITH (security_barrier) AS
 SELECT l.create_revision AS lease,
@@ -234,7 +234,7 @@ WHERE oid IN ('@extschema@.paxos_watch(bigint, text, interval, text, text)'::pg_
 	'@extschema@.paxos_watch_stream(bigint, text[], interval, text, text)'::pg_catalog.regprocedure::pg_catalog.oid);
 
 GRANT EXECUTE ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval), @extschema@.paxos_lease_try_lock(bigint, text),
-	@extschema@.paxos_lease_unlock(bigint, text) TO paxoskv_locker;
+	@extschema@.paxos_lease_unlock(text, bigint) TO paxoskv_locker;
 
 -- A grant in this script records the function's whole ACL as its initial privileges, which pg_dump omits.  Users' grants must not be among them.
 DO $$

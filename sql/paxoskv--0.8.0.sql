@@ -1294,7 +1294,7 @@ RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_lease_try_lock'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-CREATE FUNCTION @extschema@.paxos_lease_unlock(lease bigint, name text)
+CREATE FUNCTION @extschema@.paxos_lease_unlock(name text, token bigint)
 RETURNS boolean
 AS 'MODULE_PATHNAME', 'paxos_lease_unlock'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -1303,11 +1303,11 @@ COMMENT ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval) IS
 	'acquires a lock for a lease and returns its fencing token; after max_wait, returns NULL and keeps its place in the queue';
 COMMENT ON FUNCTION @extschema@.paxos_lease_try_lock(bigint, text) IS
 	'acquires a lock for a lease if it is free and returns its fencing token, or NULL otherwise';
-COMMENT ON FUNCTION @extschema@.paxos_lease_unlock(bigint, text) IS
-	'releases the lock of a lease, or its place in the queue, and returns true if it had one';
+COMMENT ON FUNCTION @extschema@.paxos_lease_unlock(text, bigint) IS
+	'releases a lock that belongs to a lease, and returns true if it still had that token';
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval), @extschema@.paxos_lease_try_lock(bigint, text),
-	@extschema@.paxos_lease_unlock(bigint, text) FROM PUBLIC;
+	@extschema@.paxos_lease_unlock(text, bigint) FROM PUBLIC;
 
 -- command/leases.h says what the rows are made of.  The index cannot be used with the collation that convert_from() returns.
 CREATE VIEW paxoskv.leases WITH (security_barrier) AS

@@ -21,6 +21,7 @@
 #include "store/client/errors.h"
 #include "store/client/deferred_writes.h"
 #include "store/client/privileges.h"
+#include "store/client/watch_wait.h"
 #include "store/leases/holds.h"
 #include "store/leases/lease.h"
 #include "store/shards/functions.h"
@@ -372,6 +373,15 @@ static bool has_deferred_write(void)
 	return n > 0;
 }
 
+static void warn_of_early_release(TextArgument name, const char *function)
+{
+	if (has_deferred_write() && !lock_release_is_pending(name))
+		ereport(WARNING,
+				(errmsg("lock \"%.*s\" was released before the transaction's writes to keys are visible",
+						(int) name.length, name.data),
+				 errhint("Call %s after COMMIT.", function)));
+}
+
 Datum paxos_unlock(PG_FUNCTION_ARGS)
 {
 	TextArgument name;
@@ -380,30 +390,48 @@ Datum paxos_unlock(PG_FUNCTION_ARGS)
 	client_check_may_write("paxos_unlock()");
 	name = lock_name_argument(fcinfo, 0);
 	was_held = shard_leases_are_elsewhere() ? shard_unlock_in_first(name) : lock_release(name);
-	if (was_held && has_deferred_write() && !lock_release_is_pending(name))
-		ereport(WARNING,
-				(errmsg("lock \"%.*s\" was released before the transaction's writes to keys are visible",
-						(int) name.length, name.data),
-				 errhint("Call paxos_unlock() after COMMIT.")));
+	if (was_held)
+		warn_of_early_release(name, "paxos_unlock()");
 	PG_RETURN_BOOL(was_held);
 }
 
 /* ---------------------------------------------------------------- locks that belong to a lease */
 
+/* The arguments belong to the executor, which does not evaluate a constant again. */
+static Datum lock_in_first_shard(FunctionCallInfo fcinfo, Interval *wait)
+{
+	FunctionCallInfo copy = palloc(SizeForFunctionCallInfo(3));
+	Datum token;
+
+	memcpy(copy, fcinfo, SizeForFunctionCallInfo(3));
+	copy->args[2].value = IntervalPGetDatum(wait);
+	token = shard_call_first(copy, (TextArgument){0}, true);
+	fcinfo->isnull = copy->isnull;
+	return token;
+}
+
 Datum paxos_lease_lock(PG_FUNCTION_ARGS)
 {
 	uint64 deadline = LOCK_NO_DEADLINE;
+	Interval wait = {0};
 	uint64 number;
 
 	client_check_may_write("paxos_lease_lock()");
-	/* A transaction that ends with this statement reads nothing under the lock, whatever the role's default isolation level is. */
-	if (IsTransactionBlock() || !statement_is_top_level(statement_nesting - 1))
+	/* Whatever the role's default isolation level is, a statement on its own can lock.  What follows it in a pipeline gets a new snapshot. */
+	if (IsTransactionBlock() || (MyXactFlags & XACT_FLAGS_PIPELINING) ||
+		!statement_is_top_level(statement_nesting - 1))
 		check_isolation("paxos_lease_lock()");
-	if (shard_leases_are_elsewhere())
-		return shard_call_first(fcinfo, (TextArgument){0}, true);
-	number = lease_argument(fcinfo, 0);
+	else if (IsolationUsesXactSnapshot())
+		MyXactFlags |= XACT_FLAGS_NEEDIMMEDIATECOMMIT;
 	if (!PG_ARGISNULL(2))
+	{
 		deadline = clock_ms() + (uint64) Min(Max(sql_interval_ms(PG_GETARG_DATUM(2)), 0), LEASE_TTL_MAX_MS);
+		/* Another shard does not know this statement's timeout. */
+		wait.time = (TimeOffset) watch_wait_time_left(deadline) * 1000;
+	}
+	if (shard_leases_are_elsewhere())
+		return lock_in_first_shard(fcinfo, &wait);
+	number = lease_argument(fcinfo, 0);
 	return token_or_null(fcinfo, leased_lock_acquire(number, lock_name_argument(fcinfo, 1), deadline));
 }
 
@@ -417,10 +445,18 @@ Datum paxos_lease_try_lock(PG_FUNCTION_ARGS)
 
 Datum paxos_lease_unlock(PG_FUNCTION_ARGS)
 {
+	TextArgument name;
+	bool was_held;
+
 	client_check_may_write("paxos_lease_unlock()");
-	if (shard_leases_are_elsewhere())
-		return shard_call_first(fcinfo, (TextArgument){0}, false);
-	PG_RETURN_BOOL(leased_lock_release(lease_argument(fcinfo, 0), lock_name_argument(fcinfo, 1)));
+	name = lock_name_argument(fcinfo, 0);
+	sql_require_argument(fcinfo, 1, "token");
+	was_held = shard_leases_are_elsewhere()
+				   ? DatumGetBool(shard_call_first(fcinfo, (TextArgument){0}, false))
+				   : PG_GETARG_INT64(1) > 0 && leased_lock_release(name, (uint64) PG_GETARG_INT64(1));
+	if (was_held)
+		warn_of_early_release(name, "paxos_lease_unlock()");
+	PG_RETURN_BOOL(was_held);
 }
 
 /* ---------------------------------------------------------------- paxoskv.lease_sessions */

@@ -131,7 +131,8 @@ static void form_row(const Watch *watch, const WatchRow *event, uint64 seen, Row
 	row_add_int64_or_null(&row, event->create_revision);
 	row_add_int64_or_null(&row, seen);
 	/* Any other row is in the middle of a listing or of a revision. */
-	row_add_bool(&row, seen != 0 && seen >= event->revision);
+	if (row.n < watch->result->setDesc->natts) /* Extension 0.7.0 lacks this column. */
+		row_add_bool(&row, seen != 0 && seen >= event->revision);
 	MemoryContextSwitchTo(caller);
 }
 

@@ -76,7 +76,7 @@ static WriteSet take_change(CommitAddition add_writes)
 						errmsg("cannot commit a transaction that has ended a lease on which it depends"),
 						errdetail("It has checked that lease or read one of its keys. The lease has ended, "
 								  "and nothing else was changed."),
-						errhint("Call paxos_end_lease() after COMMIT.")));
+						errhint("Call paxos_end_lease() and paxos_lease_unlock() after COMMIT.")));
 	write_set_add(&change, writes, n_writes);
 	return change;
 }

@@ -117,6 +117,7 @@ static bool take_lease(const LeaseRow *row, Lease *lease)
 		return false;
 	strlcpy(lease->name, row->key + strlen("lease/"), sizeof(lease->name));
 	lease->number = row->create_revision;
+	lease->token = 0;
 	lease->revision = row->revision;
 	return lease->terms.lock_length == 0 || take_terms_of_lock(lease);
 }
@@ -136,7 +137,10 @@ static bool find_indexed(uint64 number, Lease *lease)
 	const char *name = read_number_row(number, &revision);
 
 	/* A lease that has been closed has a later number than its tokens. */
-	return name != NULL && lease_find_named(name, lease) && lease->number <= number;
+	if (name == NULL || !lease_find_named(name, lease) || lease->number > number)
+		return false;
+	lease->token = lease->number < number ? number : 0;
+	return true;
 }
 
 static int compare_number(const void *number, const void *lease)
@@ -180,14 +184,14 @@ static void search_unindexed(Lease *leases, uint32 n)
 static void find_many(Lease *leases, uint32 n)
 {
 	for (uint32 i = 0; i < n; i++)
-		if (!find_indexed(leases[i].number, &leases[i]))
+		if (!find_indexed(Max(leases[i].number, leases[i].token), &leases[i]))
 			leases[i].revision = 0;
 	search_unindexed(leases, n);
 }
 
 bool lease_find(uint64 number, Lease *lease)
 {
-	lease->number = number;
+	*lease = (Lease){.number = number};
 	find_many(lease, 1);
 	return lease->revision != 0;
 }
@@ -309,11 +313,24 @@ static struct operation *put_terms(LeaseChange *change, const char *key, struct 
 	return operation;
 }
 
+/* This node may not have applied the lock's release yet. */
+static void check_token(LeaseChange *change, const Lease *lease)
+{
+	char key[LEASE_KEY_MAX];
+
+	if (lease->token == 0)
+		return;
+	lease_number_key(key, lease->token);
+	lease_change_require(lease_change_add(change, OPERATION_CHECK, key), PRECONDITION_CREATE_REVISION,
+						 lease->token);
+}
+
 struct operation *lease_change_renew(LeaseChange *change, const Lease *lease)
 {
 	struct lease_terms terms = lease->terms;
 	char key[LEASE_KEY_MAX];
 
+	check_token(change, lease);
 	if (terms.lock_length > 0)
 		terms.ttl_ms = terms.node_id = 0;
 	lease_key(key, lease->name);
@@ -498,6 +515,7 @@ void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renew
 	LeaseRow row;
 	uint32 n_keys = 0;
 
+	check_token(change, lease);
 	lease_key(key, lease->name);
 	delete = lease_change_add(change, OPERATION_DELETE, key);
 	/* Without a row for its number, only a lease's own revision shows that a key was attached. */
@@ -814,10 +832,11 @@ bool lease_set_check(struct operation *operation, uint64 number, const char *loc
 	char *key = palloc(LEASE_KEY_MAX);
 	uint32 length = lock_length > 0 ? lease_lock_key(key, lock, lock_length, name) : lease_key(key, name);
 
+	if (found && lock_length == 0 && lease->token != 0)
+		length = lease_number_key(key, lease->token);
 	operation->kind = OPERATION_CHECK;
 	set_name(operation, LEASES_PARTITION, strlen(LEASES_PARTITION), key, length);
-	lease_change_require(operation, PRECONDITION_CREATE_REVISION,
-						 found && lock_length == 0 ? lease->number : Max(number, 1));
+	lease_change_require(operation, PRECONDITION_CREATE_REVISION, Max(number, 1));
 	return found;
 }
 

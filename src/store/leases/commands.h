@@ -44,6 +44,8 @@ typedef struct Lease
 {
 	char name[LEASE_NAME_LENGTH + 1];
 	uint64 number;
+	uint64
+		token; /* by which it was found, or 0; the commands on it then fail if that lock has been released (K19) */
 	uint64 revision; /* of the last sign of life */
 	struct lease_terms terms;
 } Lease;

@@ -175,6 +175,7 @@ void lease_begin(Lease *lease, struct lease_terms terms, const LeaseRequest *req
 	}
 	check_room(n);
 	make_name(lease->name, try_cluster_version(operation_types[OPERATION_BEGIN_LEASE].version));
+	lease->token = 0;
 	lease->terms = terms;
 	lease_change_renew(&change, lease)->kind =
 		lease_is_indexed(lease->name) ? OPERATION_BEGIN_LEASE : OPERATION_PUT;
@@ -354,6 +355,7 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 {
 	ClientResult first = {0};
 	bool has_ended = false;
+	uint64 own_number = number; /* The caller may have named the lease by a token. */
 	const char *closed;
 	Lease lease;
 
@@ -361,7 +363,7 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 	{
 		LeaseChange change = {0};
 
-		number = lease.number; /* The caller may have named it by a token. */
+		own_number = lease.number;
 		PushActiveSnapshot(GetLatestSnapshot());
 		if (lease_find(number, &lease))
 		{
@@ -380,8 +382,8 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 		CHECK_FOR_INTERRUPTS();
 	}
 	/* Whoever has closed it, the keys must be gone when this call returns. */
-	if ((closed = lease_name_if_closed(number)) != NULL)
-		finish_closing(closed, number);
+	if ((closed = lease_name_if_closed(own_number)) != NULL)
+		finish_closing(closed, own_number);
 	return has_ended || lease_request_is_done(request, &first);
 }
 

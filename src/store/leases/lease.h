@@ -77,8 +77,8 @@ extern void lock_release_pending(void);
 extern uint64 leased_lock_acquire(uint64 number, TextArgument name, uint64 deadline);
 /* Returns the fencing token, or else leaves the queue and returns 0. */
 extern uint64 leased_lock_try(uint64 number, TextArgument name);
-/* Returns false if the lease neither held the lock nor waited for it. */
-extern bool leased_lock_release(uint64 number, TextArgument name);
+/* Returns false if the lock has no place with that token. */
+extern bool leased_lock_release(TextArgument name, uint64 token);
 
 /* ---------------------------------------------------------------- batching keep-alives */
 

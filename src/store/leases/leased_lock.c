@@ -15,6 +15,7 @@
 #include "store/features/features.h"
 #include "store/leases/lease.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 
 static const char *place_key(TextArgument name, const Lease *lease)
 {
@@ -50,25 +51,17 @@ static uint64 join_queue(const Lease *lease, const char *key)
 	lease_change_require(place, PRECONDITION_CREATE_REVISION, 0);
 	lease_change_attach(&change, lease, place);
 	lease_change_check_keys(&change, lease);
-	/* This shows the session in paxoskv.lease_sessions.  A lease without a TTL is there already. */
-	if (lease->terms.node_id == 0)
-	{
-		lease_hold(lease->name, HOLD_MARK);
-		lease_hold_confirm(lease->name, lease->number);
-	}
 	result = lease_change_submit(&change);
 	return result.succeeded ? result.revision : 0;
 }
 
-/* Returns false if the place was gone. */
-static bool leave_queue(const Lease *lease, const char *key, uint64 token)
+/* Returns false if the place was gone, or a condition that the change already has was not met. */
+static bool leave_queue(LeaseChange *change, const Lease *lease, TextArgument name, uint64 token)
 {
-	LeaseChange change = {0};
-
-	lease_change_end_place(&change, lease, key, token);
-	if (!lease_change_submit(&change).succeeded)
+	lease_change_end_place(change, lease, place_key(name, lease), token);
+	if (!lease_change_submit(change).succeeded)
 		return false;
-	deferred_writes_note_deleted(change.operations, change.n);
+	deferred_writes_note_deleted(change->operations, change->n);
 	return true;
 }
 
@@ -82,24 +75,33 @@ static bool confirm_place(uint64 number, const char *key, uint64 token)
 	return lease_place_token(key) == token;
 }
 
-uint64 leased_lock_acquire(uint64 number, TextArgument name, uint64 deadline)
+/* Returns the token of the lease's place, which exists at some moment of this call. */
+static uint64 take_place(uint64 number, TextArgument name, Lease *lease)
 {
-	uint64 applied = client_commands_applied();
 	const char *key;
-	Lease lease;
 	uint64 token;
 
 	client_require_database();
 	privileges_check_lock(name);
 	require_cluster_version(VERSION_WITH_LEASED_LOCKS, "locks that belong to a lease");
-	require_lease(number, &lease);
-	key = place_key(name, &lease);
-	while ((token = lease_place_token(key)) == 0 || !confirm_place(lease.number, key, token))
+	require_lease(number, lease);
+	key = place_key(name, lease);
+	while ((token = lease_place_token(key)) == 0 || !confirm_place(number, key, token))
 	{
-		if ((token = join_queue(&lease, key)) != 0)
+		if ((token = join_queue(lease, key)) != 0)
 			break;
-		require_lease(lease.number, &lease);
+		require_lease(number, lease);
 	}
+	return token;
+}
+
+uint64 leased_lock_acquire(uint64 number, TextArgument name, uint64 deadline)
+{
+	uint64 applied = client_commands_applied();
+	Lease lease;
+	uint64 token = take_place(number, name, &lease);
+	const char *key = place_key(name, &lease);
+
 	if (lease_predecessor(name, token) == NULL)
 		return token;
 	/* An interrupted wait has a known outcome: the lease keeps its place, and has not got the lock. */
@@ -107,35 +109,38 @@ uint64 leased_lock_acquire(uint64 number, TextArgument name, uint64 deadline)
 		command_discount(applied);
 	if (lock_await_turn(name, key, token, deadline) == TURN_TIMED_OUT)
 		return 0;
-	return confirm_place(lease.number, key, token) ? token : 0;
+	return confirm_place(number, key, token) ? token : 0;
 }
 
+/* K19: it leaves the queue only while somebody is ahead, because a retry of this call may have been granted the lock by then. */
 uint64 leased_lock_try(uint64 number, TextArgument name)
 {
-	uint64 token = leased_lock_acquire(number, name, 0);
+	for (;;)
+	{
+		LeaseChange change = {0};
+		Lease lease;
+		uint64 token = take_place(number, name, &lease);
+		const char *predecessor = lease_predecessor(name, token);
+		uint64 ahead;
 
-	if (token == 0)
-		(void) leased_lock_release(number, name);
-	return token;
+		if (predecessor == NULL)
+			return token;
+		if ((ahead = lease_place_token(predecessor)) == 0 || ahead > token)
+			continue;
+		lease_change_require(lease_change_add(&change, OPERATION_CHECK, predecessor),
+							 PRECONDITION_CREATE_REVISION, ahead);
+		injection_point("lock_leaving");
+		if (leave_queue(&change, &lease, name, token))
+			return 0;
+	}
 }
 
-bool leased_lock_release(uint64 number, TextArgument name)
+bool leased_lock_release(TextArgument name, uint64 token)
 {
 	Lease lease;
 
 	client_require_database();
-	/* This node may not know the lease's latest place yet. */
-	for (bool is_confirmed = false; lease_look_up(number, &lease); is_confirmed = true)
-	{
-		const char *key = place_key(name, &lease);
-		uint64 token = lease.terms.lock_length == 0 ? lease_place_token(key) : 0;
-
-		lease_check_privileges(&lease);
-		if (token != 0 && leave_queue(&lease, key, token))
-			return true;
-		if (is_confirmed)
-			break;
-		(void) client_wait_for_read(READ_LINEARIZABLE);
-	}
-	return false;
+	privileges_check_lock(name);
+	return lease_look_up(token, &lease) && lease.token != 0 &&
+		   leave_queue(&(LeaseChange){0}, &lease, name, token);
 }

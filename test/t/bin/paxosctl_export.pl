@@ -136,6 +136,8 @@ for (
 	[ 'etcdctl --count-only', '{"header": {}, "count": 4}', qr/the export is truncated.*--count-only/s ],
 	[ 'etcdctl --keys-only', etcd_export() =~ s/, "value": "[^"]*"//gr, qr/has no values.*--keys-only/s ],
 	[ "the array of etcd's keys", etcd_export() =~ /(\[.*\])/, qr/lacks Consul's "key" or "flags"/ ],
+	[ 'etcdctl txn', '{"header": {}, "succeeded": true, "responses": []}', qr/not the output of "etcdctl get"/ ],
+	[ 'two namespaces', '[{"key": "in/a", "flags": 0, "value": ""}, {"key": "in/a", "flags": 0, "value": "", "namespace": "b"}]', qr/several Consul namespaces/ ],
 	[ 'a value that is not encoded', '[{"key": "in/a", "flags": 0, "value": "on!"}]', qr/key "in\/a": its value is not valid base64/ ],
 	[ 'a binary value', etcd_export([ 'in/logo', "\x89PNG" ]), qr/key "in\/logo": its value is not UTF-8 text\nHINT:  Use --binary/ ],
 	[ 'a value with a zero byte', etcd_export([ "in/\e[2J\nHINT", "a\0b" ]), qr/key "in\/\\x1B\[2J\\nHINT": its value is not UTF-8/ ],
@@ -153,7 +155,7 @@ forget();
 
 # ---------------------------------------------------------------- interruptions
 
-my $large = etcd_export([ $longest, '' ], [ 'in/largest', 'x' x ((256 << 10) - 600) ], map { [ "in/large $_", 'x' x 100_000 ] } 1 .. 3);
+my $large = etcd_export([ $longest, '' ], [ 'in/largest', 'x' x ((256 << 10) - 300) ], map { [ "in/large $_", 'x' x 100_000 ] } 1 .. 3);
 $cluster->query(1, "SELECT paxos_set_quota('default', max_keys => 100)");
 like(run_import($large), qr/^2\|.*quota.*stopped after 0 of 1505 keys/s, 'the exit status is 2 if the first batch is refused');
 $cluster->query(1, "SELECT paxos_set_quota('default', max_keys => 1200)");

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Wire qw(statement sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -114,7 +115,7 @@ $waiters[0]->send(q{SELECT paxos_lock('owned')});
 wait_for_queue('owned', 2);
 $waiters[1]->send("SELECT paxos_lease_lock($bob, 'owned')");
 wait_for_queue('owned', 3);
-value($other, "SELECT paxos_lease_unlock($ann, 'owned'), paxos_lease_lock($ann, 'owned', '0')");
+value($other, "SELECT paxos_lease_unlock('owned', $token), paxos_lease_lock($ann, 'owned', '0')");
 cmp_ok(($cluster->answers_of($waiters[0]))[0]->{value}, '>', $token, 'a lock passes on although its lease lasts, and has joined the queue again');
 value($waiters[0], q{SELECT paxos_unlock('owned')});
 $token = ($cluster->answers_of($waiters[1]))[0]->{value};
@@ -124,11 +125,42 @@ is(value($other, "SELECT paxos_lease_lock($bob, 'owned')"), $token, 'a retry on 
 my $behind = $cluster->patient_client(2);
 $cluster->wait_until_equal;
 $cluster->suspend_worker(2, 'apply worker');
-value($client, "SELECT paxos_lease_unlock($bob, 'owned')");
+value($client, "SELECT paxos_lease_unlock('owned', $token)");
 $behind->send("SELECT paxos_lease_lock($bob, 'owned', '0')");
 $behind->await(0.3);
 $cluster->resume(2);
 is(($cluster->answers_of($behind))[0]->{value} // '', '', 'a node that is behind does not grant a lock that was released');
+
+for my $call ("paxos_lease_put(%d, 'leader', 'stale')", 'paxos_keep_alive(%d)', 'count(remaining) FROM paxos_keep_alive_many(ARRAY[%d])',
+	'paxos_end_lease(%d)', q{paxos_txn('[{"lease": %d}]', '[{"op": "delete", "key": "leader"}]', '[]') -> 'succeeded'})
+{
+	$token = value($client, "SELECT paxos_lease_lock($bob, 'released')");
+	$cluster->wait_until_equal;
+	$cluster->suspend_worker(2, 'apply worker');
+	value($client, "SELECT paxos_lease_unlock('released', $token)");
+	$behind->send(sprintf("SELECT $call", $token));
+	$behind->await(0.3);
+	$cluster->resume(2);
+	my ($answer) = $cluster->answers_of($behind);
+	like("$answer->{state} $answer->{value}", qr/^(42704 .*|00000 (0|f|false))$/s, "... nor accept its token in $call");
+}
+
+$token = value($client, "SELECT paxos_lease_lock($ann, 'retried')");
+$cluster->suspend_at(2, 'lock_leaving');
+$behind->send("SELECT paxos_lease_try_lock($bob, 'retried')");
+$cluster->wait_until_suspended(2);
+value($client, "SELECT paxos_lease_unlock('retried', $token)");
+$token = value($client, "SELECT paxos_lease_try_lock($bob, 'retried')");
+$cluster->resume(2);
+is(($cluster->answers_of($behind))[0]->{value}, $token, 'a stalled attempt does not give up the lock that its retry has got');
+
+my $wire = PaxosKV::Wire->new($cluster->node(1));
+$wire->send(statement(q{SET default_transaction_isolation = 'repeatable read'}), sync());
+$wire->await;
+$wire->send(statement("SELECT paxos_lease_lock($ann, 'retried')"), statement(q{SELECT value FROM paxoskv.data WHERE key = 'guarded'}), sync());
+wait_for_queue('retried', 2);
+value($client, "SELECT paxos_put('guarded', 'new'), paxos_lease_unlock('retried', $token)");
+is($wire->await->{values}[1], 'new', 'a query that follows the lock in a pipeline sees what the last holder wrote');
 
 # Each holder goes on until its token no longer finds the lease, which has to be closed first.
 $token = value($client, "SELECT paxos_lease_lock($ann, 'owned')");

@@ -44,7 +44,7 @@ is($cluster->get(2, 'names/alice'), '7', '... which other nodes see');
 # ---------------------------------------------------------------- locks
 
 prints(examples('leases', 'Locks'), qr/\d+\nt/, 'a lock is acquired and released');
-prints(examples('leases', 'Locks that belong to a lease'), qr/\d+\n\d+\nt\nt/, 'a lease gets two locks, releases one, and ends');
+prints(examples('leases', 'Locks that belong to a lease'), qr/\d+\nt\nt/, 'a lease gets two locks, releases one, and ends');
 $cluster->query(1, q{CREATE TABLE reports AS SELECT 1 AS id, 'open' AS state, 0::bigint AS token});
 prints(examples('leases', 'Fencing tokens'), $succeeded, 'a fencing token is accepted');
 is($cluster->get(2, 'report'), 'done', '... by the store');

@@ -127,6 +127,9 @@ static bool read_etcd(struct import *import, const json_t *export)
 	json_t *item;
 	size_t i;
 
+	if (json_object_size(export) !=
+		1U + (items != NULL) + has_member(export, "count") + has_member(export, "more"))
+		return json_file_reject(&import->file, "this is not the output of \"etcdctl get\"" FORMATS_HINT);
 	if (json_is_true(json_object_get(export, "more")) ||
 		number_of(export, "count") != (double) json_array_size(items))
 		return json_file_reject(
@@ -150,6 +153,13 @@ static bool read_etcd(struct import *import, const json_t *export)
 			   "pass the file through: jq '.kvs[0].value = \"\"'");
 }
 
+static bool is_like_first(const json_t *items, const json_t *item, const char *member)
+{
+	const json_t *first = json_object_get(json_array_get(items, 0), member);
+
+	return first != NULL ? json_equal(first, json_object_get(item, member)) : !has_member(item, member);
+}
+
 static bool read_consul(struct import *import, const json_t *items)
 {
 	json_t *item;
@@ -163,6 +173,9 @@ static bool read_consul(struct import *import, const json_t *items)
 		if (key == NULL || json_object_get(item, "flags") == NULL)
 			return json_file_reject(
 				&import->file, "an element of the array lacks Consul's \"key\" or \"flags\"" FORMATS_HINT);
+		if (!is_like_first(items, item, "namespace") || !is_like_first(items, item, "partition"))
+			return reject_key(key, "the export has keys of several Consul namespaces or partitions\n"
+								   "HINT:  Export each on its own, and import it with --partition.");
 		import->flagged += number_of(item, "flags") != 0;
 		if (!add_encoded_value(import, key, item))
 			return false;

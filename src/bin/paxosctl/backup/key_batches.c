@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libs/command/command.h"
 #include "libs/command/policy.h"
 
 #include "backup_contents.h"
@@ -72,6 +73,18 @@ static void end_batch(struct key_batches *batches)
 	batches->batch_bytes = 0;
 }
 
+/* The estimate for a batch has a margin, and would refuse the largest values that the cluster stores. */
+static bool fits_alone(const struct key_batches *batches, const struct key_write *write)
+{
+	struct operation put = {.kind = OPERATION_PUT,
+							.partition_length = (uint16_t) strlen(write->partition),
+							.key_length = (uint32_t) strlen(write->key),
+							.value_length = write->value != NULL ? (uint32_t) strlen(write->value) : 0};
+	size_t size = command_size(0, &put, 1);
+
+	return size != 0 && size <= batches->max_bytes + COMMAND_OVERHEAD;
+}
+
 bool batches_add(struct key_batches *batches, const struct key_write *write)
 {
 	size_t partition_bytes = strlen(write->partition);
@@ -86,7 +99,7 @@ bool batches_add(struct key_batches *batches, const struct key_write *write)
 		return reject_key(write->key, "its partition is reserved for paxoskv");
 	if (key_bytes > COMMAND_KEY_BYTES_MAX)
 		return reject_key(write->key, "the key and its partition are longer than 1024 bytes together");
-	if (bytes > batches->max_bytes)
+	if (!fits_alone(batches, write))
 		return reject_key(write->key,
 						  "its value is too large\n"
 						  "HINT:  Raise paxoskv.max_command_size (up to 8 MB) and restart the servers.");

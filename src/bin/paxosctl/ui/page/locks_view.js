@@ -14,12 +14,13 @@ import { LiveQuery } from "./live_query.js";
 const MAX_ROWS = 200;
 
 // Locks sort first, each with its queue in order. The limit applies to both kinds separately.
+// In extension 0.7.0, paxoskv.locks has no column "lease", because each lock is one.
 const LEASES = `SELECT * FROM (
-		SELECT lease, name AS lock, token, l.node_id, extract(epoch FROM l.ttl) AS ttl, keys,
+		SELECT l.lease, name AS lock, token, l.node_id, extract(epoch FROM l.ttl) AS ttl, keys,
 			extract(epoch FROM least(renewed_at - now() + l.ttl, l.ttl)) AS remaining,
 			name IS NOT NULL AS is_lock, count(*) OVER (PARTITION BY name IS NULL) AS total,
-			row_number() OVER (PARTITION BY name IS NULL ORDER BY name, token, lease) AS number
-		FROM paxoskv.leases AS l LEFT JOIN paxoskv.locks USING (lease)) AS l
+			row_number() OVER (PARTITION BY name IS NULL ORDER BY name, token, l.lease) AS number
+		FROM paxoskv.leases AS l LEFT JOIN paxoskv.locks AS k ON l.lease = coalesce((to_jsonb(k) ->> 'lease')::bigint, token)) AS l
 	WHERE number <= ${MAX_ROWS} ORDER BY number`;
 const SESSIONS = `SELECT lease, pid, usename, application_name, host(client_addr) AS address, extract(epoch FROM since) AS since
 	FROM paxoskv.lease_sessions WHERE lease = ANY ($1::bigint[])`;
