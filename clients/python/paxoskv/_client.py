@@ -6,7 +6,7 @@ import json
 import math
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from operator import index
 from time import monotonic
 from typing import Any, Literal, NamedTuple, TypedDict
@@ -18,7 +18,7 @@ from ._connection import Connection, row_of
 from ._leases import LEASE, LEASE_PUT, TRY_LOCK, AsyncLease, Keeper
 from ._nodes import Nodes, Options, Request, Unavailable, UnknownOutcome
 from ._runtime import Runtime, Tasks
-from ._statements import Value, as_bytes, as_text, check_parameters, check_read, check_write, checked, interval
+from ._statements import Value, as_bytes, as_text, check_parameters, check_write, checked, interval
 from ._watches import AsyncCache, Changes, Watch
 
 # The caller's statement may have asked for other errors, as with NOWAIT.
@@ -138,23 +138,46 @@ class AsyncClient:
         return Outcome(result["succeeded"], result["revision"], result["results"])
 
     async def read(self, sql: str, *parameters: object) -> list[tuple[Any, ...]]:
-        """Returns the rows of a statement that is safe to repeat."""
-        check_read(sql)
+        """Returns the rows of a statement, which runs in a read-only transaction."""
         check_parameters(parameters)
-        return (await self._keeper.nodes.call(lambda connection: connection.execute(sql, parameters), passing=_PASSING_IN_SQL))()
+
+        async def statement(connection: Connection) -> Callable[[], list[tuple[Any, ...]]]:
+            try:
+                return await connection.execute(sql, parameters, is_read_only=True)
+            except errors.ReadOnlySqlTransaction as error:
+                raise ValueError("a retry would repeat this statement's write; use write() or a typed call") from error
+
+        return (await self._keeper.nodes.call(statement, passing=_PASSING_IN_SQL))()
 
     async def write(self, sql: str, *parameters: object, request_id: str | None = None) -> Any:
         """Runs a statement with one write exactly once, and returns its value.  The request ID is an additional, last parameter."""
         check_write(sql)
         check_parameters(parameters)
-        request = Request(request_id)
+        nodes, request, has_failed = self._keeper.nodes, Request(request_id), False
+        deadline = monotonic() + nodes.timeout
 
         async def statement(connection: Connection, id_: str) -> Any:
-            load = await connection.execute(sql, (*parameters, id_))
+            nonlocal has_failed
+            try:
+                load = await connection.execute(sql, (*parameters, id_))
+            except psycopg.Error as error:
+                has_failed |= bool(error.sqlstate)
+                raise
             request.is_in_doubt = True  # The write has not failed, even if its value cannot be converted.
             return rows[0][0] if (rows := load()) else None
 
-        return await self._keeper.nodes.write(statement, request, passing=_PASSING_IN_SQL)
+        try:
+            return await nodes.write(statement, request, deadline, _PASSING_IN_SQL)
+        except (psycopg.Error, Unavailable) as error:
+            if not has_failed or not request.id:
+                raise
+            # The statement may have failed after its write, which an error does not undo.
+            outcome = None
+            with suppress(psycopg.Error, Unavailable):
+                (outcome,) = row_of(await nodes.query("SELECT outcome FROM @paxos_outcome($1, true)", request.id, deadline=deadline))
+            if outcome == "not applied":
+                raise
+            raise UnknownOutcome(request.id) from error
 
     async def lease(self, ttl: float = 10) -> AsyncLease:
         """Creates a lease for keys that should disappear with this process."""
@@ -172,7 +195,7 @@ class AsyncClient:
         """Waits for the lock, also through outages.  Raises TimeoutError after the timeout."""
         return await self._keeper.lock(checked(name), ttl, monotonic() + timeout)
 
-    async def elect(self, name: str, value: Value, ttl: float = 10) -> AsyncLease:
+    async def elect(self, name: str, value: Value | float, ttl: float = 10) -> AsyncLease:
         """Waits for the lock, and publishes the value in the key leader/NAME for as long as it is held."""
         while True:
             lease = await self.lock(name, ttl)

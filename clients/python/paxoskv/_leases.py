@@ -59,11 +59,11 @@ class AsyncLease:
             self._lost.set()
         return cast(asyncio.Event, self._lost)
 
-    async def put(self, key: str, value: Value, partition: str = "default") -> int:
+    async def put(self, key: str, value: Value | float, partition: str = "default") -> int:
         """Writes a key that is deleted when the lease ends, and returns the revision."""
         if self._keeper.nodes.pid != os.getpid():
             raise Unavailable("the lease belongs to the parent process")
-        values = self._number, checked(key), as_text(value), checked(partition)
+        values = self._number, checked(key), as_text(str(value) if type(value) in (int, float) else cast(Value, value)), checked(partition)
         result = await self._keeper.nodes.write(lambda connection, id_: connection.query(LEASE_PUT, *values, id_), Request())
         return int(row_of(result)[0])
 
@@ -153,7 +153,7 @@ class Keeper:
                 if lease := await self._queue_for(lock, ttl, deadline):
                     return lease
             except (Unavailable, errors.UndefinedObject) as error:
-                if self.nodes.closed.is_set():
+                if self.nodes.is_over:
                     raise Unavailable("the client is closed") from error
             if monotonic() >= deadline:
                 raise TimeoutError(f"could not acquire lock {lock!r} in time")
@@ -241,7 +241,7 @@ class Keeper:
     async def _supervise(self) -> None:
         """This never waits for the network, so it reports a loss in time even if every connection hangs."""
         try:
-            while True:
+            while self.nodes.pid == os.getpid():
                 self._alarm.clear()
                 for lease in self._list():
                     _ = lease.held
@@ -264,7 +264,7 @@ class Keeper:
             if leases := self._list():
                 # A silent node must leave time to try the others.
                 limit = min(lease._ttl for lease in leases) / 5
-                await self.nodes.renew(self._renew_due, min(lease._deadline for lease in leases), limit)
+                await self.nodes.renew(self._renew_due, max(lease._deadline for lease in leases), limit)
         except Unavailable:
             pass
         except Exception as error:  # noqa: BLE001

@@ -21,8 +21,8 @@ log = logging.getLogger("paxoskv")
 
 # After these SQLSTATEs, as after a lost connection, a write may have been applied.
 _IN_DOUBT = {"08006", "08P01", "40003", "57P01", "57P02", "57P03"}
-# After these it was not, but another node may succeed.  A standby answers 25006 to a role that it does not relay.
-_REFUSED = {"25006", "53000", "53100", "55000", "XX000", "XX001"}
+# After these it was not, but another node may succeed.
+_REFUSED = {"53000", "53100", "55000", "XX000", "XX001"}
 # These say nothing about the node.
 PASSING = frozenset({"40001", "40P01", "55P03", "57014"})
 _ID_EXPIRED = "72KV1"
@@ -60,7 +60,9 @@ def _is_in_doubt(error: BaseException) -> bool:
     return error.sqlstate in _IN_DOUBT or error.diag.severity_nonlocalized in ("FATAL", "PANIC")
 
 
-def is_of_node(error: psycopg.Error) -> bool:
+def is_of_node(error: psycopg.Error, connection: Connection | None = None) -> bool:
+    if error.sqlstate == "25006":  # A standby answers this to a role that it does not relay.  A read-only role gets it everywhere.
+        return bool(connection and connection.is_node_read_only)
     return error.sqlstate in _REFUSED or _is_in_doubt(error)
 
 
@@ -95,6 +97,11 @@ class Nodes:
         self._busy: set[Connection] = set()
         self._reserve: Connection | None = None
         self._waits = self._pollers = 0
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the client is closed, or this is a forked process, in which the parent's greenlets still run."""
+        return bool(self.closed.is_set()) or self.pid != os.getpid()
 
     async def call(self, attempt: Callable[[Connection], Awaitable[T]], deadline: float | None = None, *, wait: float = 0,
                    passing: frozenset[str] = PASSING) -> T:
@@ -156,34 +163,36 @@ class Nodes:
         The caller must have a slot, and give the connection back."""
         node = start = first.node if first else (self._node + (self._node == avoid)) % len(self.urls)
         pause, failure, stop = 0.05, None, stop or self.closed
-        while (begun := monotonic()) < deadline and not self.closed.is_set() and not stop.is_set():
+        while (begun := monotonic()) < deadline and not self.is_over and not stop.is_set():
             connection = reused = first or self._borrow(node)
-            first, patience = None, begun + min(limit, self.node_timeout)
+            first = None
             try:
-                connection = connection or await self._open(node, min(deadline, patience))
-                connection.deadline = min(deadline, patience + wait)
+                if not connection:
+                    connection, begun = await self._await_login(node, deadline), monotonic()
+                connection.deadline = min(deadline, begun + min(limit, self.node_timeout) + wait)
                 result = await attempt(connection)
                 if self._node in (start, node):
                     self._node, self._silence = node, 0
                 return connection, result
             except BaseException as error:
+                is_broken = isinstance(error, psycopg.Error) and is_of_node(error, connection)
                 if connection:
-                    self.give_back(connection, is_broken=isinstance(error, psycopg.Error) and is_of_node(error))
+                    self.give_back(connection, is_broken)
                 if not isinstance(error, Exception) or (isinstance(error, Silence) and monotonic() >= deadline):
                     self._note_silence(node, begun + (wait if connection else 0))
-                if not isinstance(error, psycopg.Error) or not (is_of_node(error) or error.sqlstate in passing):
+                if not isinstance(error, psycopg.Error) or not (is_broken or error.sqlstate in passing):
                     raise
                 failure = error
             if reused and failure.sqlstate in (None, "57P01", "57P05") and not isinstance(failure, Silence):
                 self._close_idle(node)  # The server may only have closed its idle connections.
-            elif not self.closed.is_set() and not stop.is_set():
+            elif not self.is_over and not stop.is_set():
                 log.warning("paxoskv: node %d of the list: %s", node + 1, failure)
                 node = (node + (failure.sqlstate not in passing)) % len(self.urls)
                 await self.runtime.wait(stop, min(monotonic() + pause, deadline))
                 pause = min(2 * pause, 0.4)
         if first:
             self.give_back(first)
-        reason = "the client is closed" if self.closed.is_set() else f"no node is available: {failure or 'all connections are in use'}"
+        reason = "the client is closed" if self.is_over else f"no node is available: {failure or 'all connections are in use'}"
         raise Unavailable(reason) from failure
 
     def give_back(self, connection: Connection, is_broken: bool = False) -> None:
@@ -262,34 +271,62 @@ class Nodes:
                 self._idle.remove(connection)
                 connection.close()
 
-    async def _open(self, node: int, deadline: float) -> Connection:
-        """Connects in the background, because neither a name lookup nor the caller's function has to keep our deadline."""
-        done = self.runtime.make_flag()
-        outcomes: dict[str, Any] = {}  # The first of the two sides to enter one wins.
+    async def _await_login(self, node: int, deadline: float) -> Connection:
+        """A login outlasts its caller, or those with short deadlines would never get a connection.  So it has a slot of its own."""
+        begun = monotonic()
 
-        async def connect() -> None:
-            try:
-                conninfo = make_conninfo(self.urls[node], connect_timeout=math.ceil(self.node_timeout))
-                outcome: Any = Connection(await self.runtime.finish(self._connect(conninfo)), node, self.runtime)
-            except Exception as error:  # noqa: BLE001
-                outcome = error
-            if outcomes.setdefault("first", outcome) is not outcome and isinstance(outcome, Connection):
-                outcome.close()
-            done.set()
+        def adopt(outcome: Connection | Exception) -> None:
+            if isinstance(outcome, Connection):
+                self.give_back(outcome)
+            else:
+                self._note_silence(node, begun)
 
-        self.runtime.spawn(connect())
+        self.slots.overdraw()
+        return await self._detach(lambda: self._log_in(node), deadline, adopt, lambda: self.slots.leave(None))
+
+    async def _log_in(self, node: int) -> Connection:
+        async def connect() -> Connection:
+            conninfo = make_conninfo(self.urls[node], connect_timeout=math.ceil(self.node_timeout))
+            return Connection(await self.runtime.finish(self._connect(conninfo)), node, self.runtime, self.pid)
+
+        # Neither a name lookup nor the caller's function has to keep our deadline.
+        deadline = monotonic() + self.node_timeout
+        connection = await self._detach(connect, deadline, lambda late: late.close() if isinstance(late, Connection) else None)
+        with self._mutex:
+            self._busy.add(connection)
+        connection.deadline = deadline
         try:
-            await self.runtime.wait(done, deadline)
-            if not isinstance(connection := outcomes.setdefault("first", Silence()), Connection):
-                raise connection
-            with self._mutex:
-                self._busy.add(connection)
-            connection.deadline = deadline
             await connection.set_up()
         except BaseException:
-            if isinstance(abandoned := outcomes.setdefault("first", None), Connection):
-                self.give_back(abandoned, is_broken=True)
+            self.give_back(connection, is_broken=True)
             raise
         if node == self._node:
             self._silence = 0
+        return connection
+
+    async def _detach(self, job: Callable[[], Awaitable[Connection]], deadline: float, adopt: Callable[[Connection | Exception], None],
+                      finish: Callable[[], None] = lambda: None) -> Connection:
+        """Waits for a job that runs in the background.  If the wait ends first, adopt() gets the job's outcome."""
+        done = self.runtime.make_flag()
+        outcomes: dict[str, Any] = {}  # The first of the two sides to enter one wins.
+
+        async def work() -> None:
+            try:
+                outcome: Connection | Exception = await job()
+            except Exception as error:  # noqa: BLE001
+                outcome = error
+            if outcomes.setdefault("first", outcome) is not outcome:
+                adopt(outcome)
+            finish()
+            done.set()
+
+        try:
+            self.runtime.spawn(work())
+            await self.runtime.wait(done, deadline)
+        except BaseException:
+            if unwanted := outcomes.setdefault("first", None):
+                adopt(unwanted)
+            raise
+        if not isinstance(connection := outcomes.setdefault("first", Silence()), Connection):
+            raise connection
         return connection

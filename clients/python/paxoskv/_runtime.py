@@ -106,11 +106,16 @@ class Gate:
             self._queue.append(ticket := self._runtime.make_flag())
             return ticket
 
+    def overdraw(self) -> None:
+        """Takes a place at once, even if none is free.  It must be given up with leave(None)."""
+        with self._mutex:
+            self._free -= 1
+
     def leave(self, ticket: Flag | None) -> None:
         with self._mutex:
             if ticket and not ticket.is_set():
                 self._queue.remove(ticket)
-            elif self._queue:
+            elif self._queue and self._free >= 0:
                 self._queue.popleft().set()
             else:
                 self._free += 1

@@ -11,12 +11,8 @@ Value = str | bytes
 _QUOTED = re.compile(r"""--[^\n]*|/\*.*?\*/|\bE'(?:[^'\\]|\\.|'')*'|'[^']*'|\$(?:[a-z_]\w*)?\$.*?\$\w*\$""", re.IGNORECASE | re.DOTALL)
 _WRITE = re.compile(r"\bpaxos_(?:put|insert|update|cas|delete|batch|clear|increment|txn|lease_put)\w*\s*\(")
 _TABLE_WRITE = re.compile(r"\b(?:insert\s+into|delete\s+from|merge\s+into|update\s[^(]*?\bset)\b")
-_ID_ARGUMENT = re.compile(r"\brequest_id\s*(?:=>|:=)\s*(?:cast\s*)?\(?\s*%[st]\s*(?:[,)]|::|as\b)")
+_ID_ARGUMENT = re.compile(r"\brequest_id\s*(?:=>|:=)\s*(?:%[st]|(?:cast\s*)?\(\s*%[st](?:\s+as\s+\w+|::\w+)?\s*\))(?:\s*::\s*[\w.]+)*\s*[,)]")
 _BINARY = re.compile(r"\\x(?:[0-9a-fA-F]{2})*")
-
-
-def _code_of(sql: str) -> str:
-    return _QUOTED.sub(" ", sql).replace('"', "").lower()
 
 
 def _start_of_call(code: str, position: int) -> int:
@@ -28,15 +24,8 @@ def _start_of_call(code: str, position: int) -> int:
 
 
 @lru_cache(256)
-def check_read(sql: str) -> None:
-    code = _code_of(sql)
-    if _TABLE_WRITE.search(code) or len(_WRITE.findall(code)) > code.count("request_id"):
-        raise ValueError("a retry would repeat this statement's write; use write() or a typed call")
-
-
-@lru_cache(256)
 def check_write(sql: str) -> None:
-    code = _code_of(sql).replace("%%", " ")
+    code = _QUOTED.sub(" ", sql).replace('"', "").lower().replace("%%", " ")
     argument = _ID_ARGUMENT.search(code)
     if not argument or "%" in code[argument.end():]:
         raise ValueError("the statement must pass its last parameter as request_id => %s")

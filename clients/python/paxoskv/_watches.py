@@ -41,7 +41,8 @@ class Watch:
         quoted = (checked(prefix).replace("\\", "\\\\").replace('"', '\\"') for prefix in prefixes)
         self.nodes, self.after = nodes, after
         self.stopped = nodes.runtime.make_flag()
-        self.confirmed = -math.inf  # when the last consistent point arrived, unless the watch has been interrupted since
+        self.confirmed = -math.inf  # when the last poll was sent, unless the watch has been interrupted since
+        self._sent = -math.inf
         self._prefixes, self._partition = "{" + ",".join(f'"{prefix}"' for prefix in quoted) + "}", checked(partition)
         self._connection: Connection | None = None
         self._failed_node: int | None = None
@@ -52,8 +53,8 @@ class Watch:
         while not self.stopped.is_set() and not nodes.closed.is_set():
             if nodes.pid != os.getpid():
                 raise Unavailable("the watch belongs to the parent process")
-            # A poll comes first, because only its end shows that the watch has caught up.
-            was_confirmed = self.confirmed > -math.inf
+            # Polls and streams alternate.  A stream's rows may have waited in a buffer, so only a poll shows that the watch has caught up.
+            was_confirmed = self._is_confirmed()
             may_wait = was_confirmed and nodes.begin_wait()
             try:
                 async with aclosing(self._stream(nodes.node_timeout, deadline) if may_wait else self._poll(deadline)) as answers:
@@ -62,7 +63,7 @@ class Watch:
                         yield changes
                 if once:
                     return
-                if not was_confirmed:
+                if not was_confirmed or not self._is_confirmed():
                     continue
             except psycopg.Error as error:
                 self.confirmed = -math.inf
@@ -80,19 +81,25 @@ class Watch:
         if connection := self._connection:
             connection.interrupt()
 
+    def _is_confirmed(self) -> bool:
+        """Whether the last poll is recent enough to outlast a stream."""
+        return monotonic() < self.confirmed + self.nodes.node_timeout / 2
+
     async def _poll(self, deadline: float) -> AsyncGenerator[Changes, None]:
         """Gives its connection back before a slow reader can hold it up."""
         answer = [changes async for changes in self._stream(0, deadline)]
-        received = monotonic()
         for changes in answer:
             if changes is answer[-1]:
-                self.confirmed = received
+                self.confirmed = self._sent
             yield changes
 
     async def _stream(self, wait: float, deadline: float) -> AsyncGenerator[Changes, None]:
         async def begin(connection: Connection) -> Row | None:
-            if not connection.is_read_committed:
+            self._sent = monotonic()
+            if wait or not connection.is_read_committed:
                 await connection.query("BEGIN ISOLATION LEVEL READ COMMITTED")
+            if wait:  # This ends the stream, without an error.
+                await connection.query(f"SET LOCAL statement_timeout = '{interval(wait)}'")
             after = None if self.after is None else str(self.after)
             connection.begin_stream(_WATCH, after, self._prefixes, interval(wait), self._partition)
             return await connection.next_row()
@@ -107,18 +114,17 @@ class Watch:
                 is_reset = False
                 events: list[Event] = []
                 while row:
-                    connection.deadline = (received := monotonic()) + 2 * nodes.node_timeout
+                    connection.deadline = monotonic() + 2 * nodes.node_timeout
                     kind, key, value, revision, seen, is_consistent = row
                     if kind == "clear":
                         is_reset, events = True, []
                     elif kind != "idle":
                         events.append(Event(kind, key, value, int(revision)))
                     if is_consistent == "t":
-                        self.confirmed = received if wait else self.confirmed
                         yield Changes(int(seen), is_reset, events)
                         is_reset, events = False, []
                     row = await connection.next_row()
-                if not connection.is_read_committed:
+                if wait or not connection.is_read_committed:
                     await connection.query("COMMIT")
                 self._failed_node = None
             finally:
@@ -242,12 +248,12 @@ class AsyncCache:
                 async for changes in follower:
                     self._apply(changes)
         except Exception as error:  # noqa: BLE001
-            if not self._is_closed():
+            if not self._is_closed() and not self._nodes.is_over:
                 self._failure = error
                 if self._revision:
                     log.warning("paxoskv: a cache has ended: %s", error)
         finally:
-            self._watch.stopped.set()
+            self.close()
             with self._mutex:
                 for changed in self._readers:
                     changed.set()
