@@ -98,7 +98,7 @@ export class Client {
   batch: (pairs: Record<string, Value> | Map<string, Value>, options?: WriteOptions) => Promise<number>;
   /** Atomically runs the first operations if all checks hold, and otherwise the others. */
   txn: (checks: Check[], then: Operation[], otherwise?: Operation[], options?: WriteOptions) => Promise<Outcome>;
-  /** Returns the rows of a statement that is safe to repeat. */
+  /** Returns the rows of a statement, which runs in a read-only transaction. */
   read: <Row = Record<string, any>>(sql: string, values?: unknown[], options?: { signal?: AbortSignal }) => Promise<Row[]>;
   /** Runs a statement with one write exactly once, and returns its value.  The request ID is an additional, last parameter. */
   write: <Result = any>(sql: string, values?: unknown[], options?: { requestId?: string; signal?: AbortSignal }) => Promise<Result>;
@@ -109,11 +109,11 @@ export class Client {
   /** Waits for the lock, also through outages. */
   lock: (name: string, options?: LockOptions) => Promise<Lease>;
   /** Waits for the lock, and publishes the value in the key leader/NAME for as long as it is held. */
-  elect: (name: string, value: Value, options?: LockOptions) => Promise<Lease>;
+  elect: (name: string, value: Value | number | bigint, options?: LockOptions) => Promise<Lease>;
   /** Yields the changes after a revision, or else all keys and then their changes, until it is aborted or the client is closed. */
   watch: (prefixes: string[], options?: ReadOptions & { after?: number }) => AsyncGenerator<Changes, void>;
-  /** Returns a copy of the keys with these prefixes, as soon as it is complete. */
-  cache: (prefixes: string[], options?: { partition?: string }) => Promise<Cache>;
+  /** Returns a copy of the keys with these prefixes, as soon as it is complete.  The signal cancels only that wait. */
+  cache: (prefixes: string[], options?: ReadOptions) => Promise<Cache>;
   /** Ends all calls, watches and caches.  Leases that were not released are lost, and expire. */
   close: () => void;
 }
@@ -127,7 +127,7 @@ export interface Lease {
   /** Reads the clock, so it is right even just after the process was paused or the event loop blocked. */
   readonly held: boolean;
   /** Writes a key that is deleted when the lease ends, and returns the revision. */
-  put: (key: string, value: Value, partition?: string) => Promise<string>;
+  put: (key: string, value: Value | number | bigint, partition?: string) => Promise<string>;
   /** Ends the lease.  If no node answers, it is left to expire. */
   release: () => Promise<void>;
 }

@@ -51,7 +51,7 @@ class Lease {
 
   /** @type {api.Lease['put']} */
   async put(key, value, partition = 'default') {
-    const values = [this.number, checked(key), asText(value), checked(partition)];
+    const values = [this.number, checked(key), asText(typeof value === 'number' || typeof value === 'bigint' ? String(value) : value), checked(partition)];
     return (await this.#keeper.nodes.write((connection, id) => connection.query(LEASE_PUT, [...values, id]), { isInDoubt: false }, {}))[0][0];
   }
 
@@ -211,8 +211,9 @@ class Keeper {
     this.#wakesAt = Infinity;
     const leases = [...this.leases].filter((lease) => lease.held);
     const least = (/** @type {'due' | 'deadline' | 'ttl'} */ field) => leases.reduce((low, lease) => Math.min(low, lease[field]), Infinity);
+    const last = leases.reduce((high, lease) => Math.max(high, lease.deadline), 0);
     // A silent node must leave time to try the others.
-    if (!this.#isRenewing && least('due') <= now()) this.#renew(least('deadline'), Math.min(least('ttl') / 5, this.nodes.nodeTimeout));
+    if (!this.#isRenewing && least('due') <= now()) this.#renew(last, Math.min(least('ttl') / 5, this.nodes.nodeTimeout));
     this.#wakeAt(least(this.#isRenewing ? 'deadline' : 'due'));
   }
 

@@ -10,8 +10,8 @@ const pg = require('pg');
 
 // After these SQLSTATEs, as after a lost connection, a write may have been applied.
 const IN_DOUBT = ['08006', '08P01', '40003', '57P01', '57P02', '57P03'];
-// After these it was not, but another node may succeed.  A standby answers 25006 to a role that it does not relay.
-const REFUSED = ['25006', '53000', '53100', '55000', 'XX000', 'XX001'];
+// After these it was not, but another node may succeed.
+const REFUSED = ['53000', '53100', '55000', 'XX000', 'XX001'];
 // These say nothing about the node.
 const PASSING = ['40001', '40P01', '55P03', '57014'];
 const ID_EXPIRED = '72KV1';
@@ -28,7 +28,8 @@ const POLL_MS = 5;
 const MAX_DELAY = 2 ** 31 - 1;
 // With the first setting, the server ends a statement whose connection was closed.  A cancel request would need a node that answers.
 const SETUP = `SELECT set_config('client_connection_check_interval', '100', false), set_config('client_encoding', 'UTF8', false),
-  (SELECT extnamespace::regnamespace FROM pg_extension WHERE extname = 'paxoskv'), current_setting('transaction_isolation')`;
+  (SELECT extnamespace::regnamespace FROM pg_extension WHERE extname = 'paxoskv'), current_setting('transaction_isolation'),
+  (SELECT pg_is_in_recovery() OR setting = 'on' AND source = 'configuration file' FROM pg_settings WHERE name = 'default_transaction_read_only')`;
 // The program may have registered other parsers with the driver.
 const AS_TEXT = { getTypeParser: () => (/** @type {string} */ text) => text };
 
@@ -86,6 +87,7 @@ class Connection {
   isBroken = false;
   isSilent = false;
   isReadCommitted = true;
+  isNodeReadOnly = false;
   deadline = 0;
   schema = '';
   /** @type {any} */
@@ -109,8 +111,10 @@ class Connection {
       this.driver = await Promise.race([create(), interrupted]);
       if (!this.driver) throw new Error('the function "connect" has not returned a client');
       this.driver.on('error', () => (this.isBroken = true));
+      this.driver.connectionParameters.query_timeout = 0; // It would cut off waits, and swallow the errors of streams.
       await this.driver.connect();
-      const [[, , schema, isolation]] = await this.query(SETUP);
+      const [[, , schema, isolation, isReadOnly]] = await this.query(SETUP);
+      this.isNodeReadOnly = isReadOnly === 't';
       this.schema = `${schema ?? 'public'}.`;
       this.isReadCommitted = isolation === 'read committed';
     } catch (error) {
@@ -132,7 +136,11 @@ class Connection {
   query(sql, values = []) {
     return new Promise((resolve, reject) => {
       /** @type {(error: Error, result: pg.QueryResult) => void} */
-      const callback = (error, result) => (error ? reject(error) : resolve(result.rows));
+      const callback = (error, result) => {
+        if (!error) return resolve(result.rows);
+        this.isBroken ||= !isAnswer(error); // The statement may still be running.
+        reject(error);
+      };
       this.driver.query(this.statement(sql, values, callback));
     });
   }
@@ -146,7 +154,8 @@ class Connection {
 
   /** @param {unknown} error */
   isOfNode(error) {
-    return this.isInDoubt(error) || hasState(error, ...REFUSED);
+    // A standby answers 25006 to a role that it does not relay.  A read-only role gets it everywhere.
+    return this.isInDoubt(error) || hasState(error, ...REFUSED) || (this.isNodeReadOnly && hasState(error, '25006'));
   }
 
   /**
@@ -287,9 +296,14 @@ class Nodes {
       const reused = first && !first.isBroken ? first : this.#borrow(node);
       const connection = reused ?? new Connection(node);
       this.#busy.add(connection);
-      signal?.addEventListener('abort', connection.interrupt);
       try {
-        if (!reused) await this.#open(connection, Math.min(deadline, begun + limit));
+        if (!reused && !(await this.#awaitLogin(connection, deadline, signal))) {
+          this.#noteSilence(node, begun);
+          cause ??= new Error('the login has not finished in time');
+          break;
+        }
+        if (!reused) begun = now();
+        signal?.addEventListener('abort', connection.interrupt);
         connection.setDeadline(Math.min(deadline, begun + limit + wait));
         const result = await attempt(connection);
         if (this.#node === start || this.#node === node) this.#moveTo(node);
@@ -329,7 +343,7 @@ class Nodes {
 
   freeSlot() {
     const [next] = this.#queue;
-    if (this.#queue.delete(next)) next();
+    if (this.#freeSlots >= 0 && this.#queue.delete(next)) next();
     else this.#freeSlots++;
   }
 
@@ -337,7 +351,8 @@ class Nodes {
   giveBack(connection) {
     this.#busy.delete(connection);
     connection.setDeadline(Infinity);
-    if (connection.isBroken || this.closed.aborted) connection.close();
+    const isInTransaction = (connection.driver?.getTransactionStatus?.() ?? 'I') !== 'I';
+    if (connection.isBroken || isInTransaction || this.closed.aborted) connection.close();
     else if (this.needsReserve && (this.#reserve?.isBroken ?? true)) this.#reserve = connection;
     else this.#idle.push(connection);
   }
@@ -372,9 +387,31 @@ class Nodes {
     this.#idStemExpires = expires;
   }
 
-  /** @param {Connection} connection @param {number} deadline */
-  async #open(connection, deadline) {
-    connection.setDeadline(deadline);
+  /**
+   * A login outlasts its caller, or those with short deadlines would never get a connection.  So it has a slot of its own.
+   * Returns false if the caller has stopped waiting, and the connection is no longer the caller's.
+   * @param {Connection} connection @param {number} deadline @param {AbortSignal} [signal]
+   */
+  async #awaitLogin(connection, deadline, signal) {
+    const begun = now();
+    this.#freeSlots--;
+    const login = this.#logIn(connection);
+    const ended = login.catch(() => {});
+    if ((await until(ended, deadline, signal)) && !signal?.aborted) {
+      this.freeSlot();
+      return login.then(() => true);
+    }
+    ended.then(() => {
+      if (connection.isBroken) this.#noteSilence(connection.node, begun);
+      this.giveBack(connection);
+      this.freeSlot();
+    });
+    return false;
+  }
+
+  /** @param {Connection} connection */
+  async #logIn(connection) {
+    connection.setDeadline(now() + this.nodeTimeout);
     await connection.open(() => this.#connect(this.#urls[connection.node]));
     connection.driver.connection.stream.unref(); // An idle connection must not keep the program running.
     if (connection.node === this.#node) this.#silence = 0;
@@ -408,4 +445,4 @@ class Nodes {
   }
 }
 
-module.exports = { Connection, MAX_DELAY, Nodes, PASSING, Unavailable, UnknownOutcome, hasState, now, until };
+module.exports = { Connection, MAX_DELAY, Nodes, PASSING, Unavailable, UnknownOutcome, hasState, isAnswer, now, until };

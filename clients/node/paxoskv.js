@@ -2,11 +2,12 @@
 'use strict';
 
 const { Keeper, LEASE, LEASE_PUT, TRY_LOCK } = require('./leases');
-const { Nodes, Unavailable, UnknownOutcome, hasState } = require('./nodes');
-const { asBytes, asText, checkOptions, checkRead, checkWrite, checked, interval } = require('./statements');
+const { Nodes, Unavailable, UnknownOutcome, hasState, isAnswer, now } = require('./nodes');
+const { asBytes, asText, checkOptions, checkWrite, checked, interval, prepared } = require('./statements');
 const { Cache, Watch } = require('./watches');
 
 /** @import * as api from './index' */
+/** @import { Connection } from './nodes' */
 
 const DEFAULT_TTL = 10_000;
 // The caller's statement may have asked for other errors, as with NOWAIT.
@@ -21,6 +22,9 @@ function partitionOf(options, ...allowed) {
 /** @param {Record<string, unknown>[]} elements @param {string} partition */
 function encode(elements, partition) {
   const convert = (/** @type {[string, unknown]} */ [name, value]) => {
+    // JSON would drop it or make it null, which changes what the element means.
+    if (['undefined', 'function', 'symbol'].includes(typeof value) || (typeof value === 'number' && !Number.isFinite(value)))
+      throw new TypeError(`"${name}" is ${String(value)} in a transaction`);
     if (name === 'ttl' && typeof value === 'number') return [name, interval(value)];
     return [name, value instanceof Uint8Array ? asText(value) : typeof value === 'bigint' ? String(value) : value];
   };
@@ -43,6 +47,7 @@ class Client {
   /** @param {string[]} nodes @param {api.Options} [options] */
   constructor(nodes, options = {}) {
     if (!Array.isArray(nodes) || nodes.length === 0) throw new TypeError('nodes must be an array of connection URLs');
+    checkOptions(options, 'timeout', 'nodeTimeout', 'warn', 'connect');
     this.#nodes = new Nodes(nodes, options);
     this.#keeper = new Keeper(this.#nodes);
   }
@@ -93,7 +98,7 @@ class Client {
 
   /** @type {api.Client['batch']} */
   async batch(pairs, options = {}) {
-    if (typeof pairs !== 'object' || Array.isArray(pairs)) throw new TypeError('pairs must be an object or a Map');
+    if (!(pairs instanceof Map) && Object.prototype.toString.call(pairs) !== '[object Object]') throw new TypeError('pairs must be an object or a Map');
     const entries = pairs instanceof Map ? [...pairs] : Object.entries(pairs);
     const values = [entries.map(([key]) => checked(key)), entries.map(([, value]) => asText(value)), partitionOf(options, 'requestId')];
     return this.#write('SELECT @paxos_batch($1, $2, $3, $4)', values, options, Number);
@@ -106,21 +111,44 @@ class Client {
   }
 
   /** @type {api.Client['read']} */
-  async read(sql, values = [], { signal } = {}) {
-    checkRead(sql, values);
-    return (await this.#nodes.call((connection) => connection.driver.query(sql, values), { signal, passing: PASSING_IN_SQL })).rows;
+  async read(sql, values = [], options = {}) {
+    checkOptions(options, 'signal');
+    const query = { text: sql, values: prepared(values), queryMode: 'extended' }; // That mode allows only one statement.
+    const statement = async (/** @type {Connection} */ connection) => {
+      await connection.query('BEGIN READ ONLY');
+      try {
+        return (await connection.driver.query(query)).rows;
+      } catch (cause) {
+        throw hasState(cause, '25006') ? new TypeError("a retry would repeat this statement's write; use write() or a typed call", { cause }) : cause;
+      } finally {
+        if (!connection.isBroken) await connection.query('COMMIT');
+      }
+    };
+    return this.#nodes.call(statement, { signal: options.signal, passing: PASSING_IN_SQL });
   }
 
   /** @type {api.Client['write']} */
-  async write(sql, values = [], { requestId, signal } = {}) {
-    checkWrite(sql, values);
-    const request = { id: requestId, isInDoubt: Boolean(requestId) }; // The caller may have used its ID before.
-    const result = await this.#nodes.write(
-      (connection, id) => connection.driver.query({ text: sql, values: [...values, id], rowMode: 'array' }),
-      request,
-      { signal, passing: PASSING_IN_SQL },
-    );
-    return result.rows[0]?.[0];
+  async write(sql, values = [], options = {}) {
+    checkOptions(options, 'requestId', 'signal');
+    const parameters = prepared(values);
+    checkWrite(sql, parameters);
+    const request = { id: options.requestId, isInDoubt: Boolean(options.requestId) }; // The caller may have used its ID before.
+    const plan = { signal: options.signal, passing: PASSING_IN_SQL, deadline: now() + this.#nodes.timeout };
+    let hasFailed = false;
+    const statement = (/** @type {Connection} */ connection, /** @type {string} */ id) =>
+      connection.driver.query({ text: sql, values: [...parameters, id], rowMode: 'array' }).catch((/** @type {unknown} */ error) => {
+        if (isAnswer(error)) hasFailed = true;
+        else connection.isBroken = true;
+        throw error;
+      });
+    try {
+      return (await this.#nodes.write(statement, request, plan)).rows[0]?.[0];
+    } catch (error) {
+      if (!hasFailed || !request.id || error instanceof UnknownOutcome) throw error;
+      // The statement may have failed after its write, which an error does not undo.
+      const rows = await this.#nodes.query('SELECT outcome FROM @paxos_outcome($1, true)', [request.id], plan).catch(() => undefined);
+      throw rows?.[0][0] === 'not applied' ? error : new UnknownOutcome(request.id, error);
+    }
   }
 
   /** @type {api.Client['lease']} */
@@ -167,9 +195,12 @@ class Client {
 
   /** @type {api.Client['cache']} */
   async cache(prefixes, options = {}) {
-    checkOptions(options, 'partition');
-    const cache = new Cache(this.#nodes, prefixes, options.partition);
-    await cache.waitFor(1, Infinity); // The watch has a deadline of its own.
+    const cache = new Cache(this.#nodes, prefixes, partitionOf(options));
+    const abort = () => cache.close();
+    if (options.signal?.aborted) abort();
+    options.signal?.addEventListener('abort', abort);
+    // The watch has a deadline of its own.
+    await cache.waitFor(1, Infinity).finally(() => options.signal?.removeEventListener('abort', abort));
     return cache;
   }
 
@@ -181,7 +212,7 @@ class Client {
   /** @template T @param {string} sql @param {unknown[]} values @param {api.WriteOptions} options @param {(text: string) => T} convert */
   #write(sql, values, { requestId, signal }, convert) {
     const request = { id: requestId, isInDoubt: Boolean(requestId) };
-    const statement = async (/** @type {import('./nodes').Connection} */ connection, /** @type {string} */ id) => {
+    const statement = async (/** @type {Connection} */ connection, /** @type {string} */ id) => {
       const [[text]] = await connection.query(sql, [...values, id]);
       request.isInDoubt = true; // The write has not failed, even if its value cannot be converted.
       return convert(text);

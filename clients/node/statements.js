@@ -1,16 +1,19 @@
 // Checks of arguments and of the caller's SQL, and the text form of values.
 'use strict';
 
+// @ts-expect-error: the driver's declarations omit this module.
+const { prepareValue } = require('pg/lib/utils');
+
 const QUOTED = /--[^\n]*|\/\*.*?\*\/|\bE'(?:[^'\\]|\\.|'')*'|'[^']*'|\$(?:[a-z_]\w*)?\$.*?\$\w*\$/gis;
 const KEY_WRITE = /\bpaxos_(?:put|insert|update|cas|delete|batch|clear|increment|txn|lease_put)\w*\s*\(/g;
 const TABLE_WRITE = /\b(?:insert\s+into|delete\s+from|merge\s+into|update\s[^(]*?\bset)\b/;
-const ID_ARGUMENT = /\brequest_id\s*(?:=>|:=)\s*(?:cast\s*)?\(?\s*\$(\d+)\s*(?:[,)]|::|as\b)/;
+const ID_ARGUMENT = /\brequest_id\s*(?:=>|:=)\s*(?:\$(\d+)|(?:cast\s*)?\(\s*\$(\d+)(?:\s+as\s+\w+|::\w+)?\s*\))(?:\s*::\s*[\w.]+)*\s*[,)]/;
 
-/** @param {string} sql @param {unknown[]} values */
-function codeOf(sql, values) {
+/** Converts the values before anything is sent, so that an error here leaves no doubt. @param {unknown[]} values */
+function prepared(values) {
   if (!Array.isArray(values)) throw new TypeError('the values of a statement must be an array');
   if (values.includes(undefined)) throw new TypeError('a value of the statement is undefined; pass null for NULL');
-  return sql.replace(QUOTED, ' ').replaceAll('"', '').toLowerCase();
+  return values.map((value) => prepareValue(value));
 }
 
 /** Returns the position after the parenthesis that encloses the given one. @param {string} code @param {number} position */
@@ -23,17 +26,10 @@ function startOfCall(code, position) {
 }
 
 /** @param {string} sql @param {unknown[]} values */
-function checkRead(sql, values) {
-  const code = codeOf(sql, values);
-  if (TABLE_WRITE.test(code) || (code.match(KEY_WRITE)?.length ?? 0) >= code.split('request_id').length)
-    throw new TypeError("a retry would repeat this statement's write; use write() or a typed call");
-}
-
-/** @param {string} sql @param {unknown[]} values */
 function checkWrite(sql, values) {
-  const code = codeOf(sql, values);
+  const code = sql.replace(QUOTED, ' ').replaceAll('"', '').toLowerCase();
   const argument = ID_ARGUMENT.exec(code);
-  if (!argument || Number(argument[1]) !== values.length + 1)
+  if (!argument || Number(argument[1] ?? argument[2]) !== values.length + 1)
     throw new TypeError(`the statement must pass its last parameter as request_id => $${values.length + 1}`);
   const call = startOfCall(code, argument.index);
   if (TABLE_WRITE.test(code) || [...code.matchAll(KEY_WRITE)].some((write) => write.index + write[0].length !== call))
@@ -71,4 +67,4 @@ function checkOptions(options, ...allowed) {
   for (const name in options) if (!allowed.includes(name)) throw new TypeError(`the option "${name}" does not apply to this call`);
 }
 
-module.exports = { asBytes, asText, checkOptions, checkRead, checkWrite, checked, interval };
+module.exports = { asBytes, asText, checkOptions, checkWrite, checked, interval, prepared };

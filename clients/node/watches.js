@@ -14,7 +14,7 @@ const WATCH = "SELECT kind, key, value, revision, seen, consistent FROM @paxos_w
 
 /** The consistent points of one statement.  Its socket is read only while somebody waits for one. */
 class Stream {
-  /** @type {[api.Changes, number][]} */
+  /** @type {api.Changes[]} */
   #ready = [];
   #hasEnded = false;
   /** @type {unknown} */
@@ -29,14 +29,12 @@ class Stream {
     // With a listener and no callback, the driver does not accumulate the rows.
     const query = new pg.Query(/** @type {any} */ (connection.statement(WATCH, values)));
     query.on('row', ([kind, key, value, revision, seen, consistent]) => {
-      const received = now();
-      // Rows that have waited in a buffer, as during a pause of this process, say nothing about the present.
-      if (connection.isBroken || received > connection.deadline) return connection.interrupt();
-      connection.setDeadline(received + patience);
+      if (connection.isBroken) return;
+      connection.setDeadline(now() + patience);
       if (kind === 'clear') changes = { revision: 0, reset: true, events: [] };
       else if (kind !== 'idle') changes.events.push({ kind, key, value, revision: Number(revision) });
       if (consistent !== 't') return;
-      this.#ready.push([{ ...changes, revision: Number(seen) }, received]);
+      this.#ready.push({ ...changes, revision: Number(seen) });
       changes = { revision: 0, reset: false, events: [] };
       if (this.#ready.length > 1) connection.driver.connection.stream.pause();
       this.#wake();
@@ -51,7 +49,7 @@ class Stream {
     this.#connection = connection;
   }
 
-  /** Returns the next points, each with the time at which it arrived, or none at the end. */
+  /** Returns the next points, or none at the end. */
   async next() {
     this.#connection.driver.connection.stream.resume();
     if (this.#ready.length === 0 && !this.#hasEnded) await new Promise((resolve) => (this.#wake = () => resolve(undefined)));
@@ -61,8 +59,9 @@ class Stream {
 }
 
 class Watch {
-  /** When the last consistent point arrived, unless the watch has been interrupted since. */
+  /** When the last poll was sent, unless the watch has been interrupted since. */
   confirmed = -Infinity;
+  #sent = -Infinity;
   #nodes;
   #prefixes;
   #partition;
@@ -86,11 +85,16 @@ class Watch {
     return this.#nodes.closed.aborted || Boolean(this.#signal?.aborted);
   }
 
+  /** Whether the last poll is recent enough to outlast a stream. */
+  get #isConfirmed() {
+    return now() < this.confirmed + this.#nodes.nodeTimeout / 2;
+  }
+
   /** Yields each consistent point, even without events.  Only the first one has a deadline. */
   async *follow(isOnce = false) {
     for (let deadline = now() + this.#nodes.timeout; !this.isOver; ) {
-      // A poll comes first, because only its end shows that the watch has caught up.
-      const wasConfirmed = this.confirmed > -Infinity;
+      // Polls and streams alternate.  A stream's rows may have waited in a buffer, so only a poll shows that the watch has caught up.
+      const wasConfirmed = this.#isConfirmed;
       const wait = wasConfirmed ? this.#nodes.beginWait() : 0;
       try {
         for await (const changes of wait ? this.#stream(wait, deadline) : this.#poll(deadline)) {
@@ -98,7 +102,7 @@ class Watch {
           yield changes;
         }
         if (isOnce) return;
-        if (!wasConfirmed) continue;
+        if (!wasConfirmed || !this.#isConfirmed) continue;
       } catch (error) {
         this.confirmed = -Infinity;
         if (hasState(error, '22023') && this.#after !== undefined) this.#after = undefined; // This cluster has not reached our revision.
@@ -114,9 +118,8 @@ class Watch {
   async *#poll(deadline) {
     const answer = [];
     for await (const changes of this.#stream(0, deadline)) answer.push(changes);
-    const received = now();
     for (const changes of answer) {
-      if (changes === answer.at(-1)) this.confirmed = received;
+      if (changes === answer.at(-1)) this.confirmed = this.#sent;
       yield changes;
     }
   }
@@ -125,12 +128,15 @@ class Watch {
   async *#stream(wait, deadline) {
     const [nodes, signal] = [this.#nodes, this.#signal];
     const begin = async (/** @type {Connection} */ connection) => {
-      if (!connection.isReadCommitted) await connection.query('BEGIN ISOLATION LEVEL READ COMMITTED');
+      this.#sent = now();
+      // The timeout ends the stream, without an error.
+      const limit = wait ? `; SET LOCAL statement_timeout = '${interval(wait)}'` : '';
+      if (wait || !connection.isReadCommitted) await connection.query(`BEGIN ISOLATION LEVEL READ COMMITTED${limit}`);
       try {
         const stream = new Stream(connection, [this.#after, this.#prefixes, interval(wait), this.#partition], 2 * nodes.nodeTimeout);
         return { stream, first: await stream.next() };
       } catch (error) {
-        if (!connection.isReadCommitted && !connection.isBroken) await connection.query('ROLLBACK');
+        if ((wait || !connection.isReadCommitted) && !connection.isBroken) await connection.query('ROLLBACK');
         throw error;
       }
     };
@@ -141,13 +147,8 @@ class Watch {
       signal?.addEventListener('abort', connection.interrupt);
       this.#failedNode = connection.node;
       try {
-        for (let points = first; points.length > 0 && !this.isOver; points = await stream.next()) {
-          for (const [changes, received] of points) {
-            if (wait) this.confirmed = received;
-            yield changes;
-          }
-        }
-        if (!connection.isReadCommitted) await connection.query('COMMIT');
+        for (let points = first; points.length > 0 && !this.isOver; points = await stream.next()) yield* points;
+        if (!this.isOver && (wait || !connection.isReadCommitted)) await connection.query('COMMIT');
         if (!this.isOver) this.#failedNode = undefined;
       } catch (error) {
         this.#mayResume = connection.isOfNode(error) || hasState(error, ...PASSING);
