@@ -56,6 +56,7 @@ type Client struct {
 	options Options
 	nodes   []*pgx.ConnConfig
 	slots   chan struct{}
+	owed    atomic.Int64 // slots that logins have taken without waiting for one
 	waits   chan struct{}
 	pollers atomic.Int64
 	idStem  atomic.Pointer[idStem]
@@ -113,14 +114,22 @@ func (c *Client) Close() {
 	c.idle, c.reserve = nil, nil
 }
 
-// Read returns the rows of a statement that is safe to repeat, converted by a function such as [pgx.RowTo].
+// Read returns the rows of a statement, converted by a function such as [pgx.RowTo].  It runs in a read-only transaction.
 func Read[T any](ctx context.Context, c *Client, convert pgx.RowToFunc[T], sql string, args ...any) (result []T, err error) {
-	if err := checkRead(sql); err != nil {
-		return nil, err
-	}
+	args = slices.DeleteFunc(slices.Clone(args), isOption) // A batch takes none.
 	err = c.call(ctx, plan{isCallers: true}, func(conn *connection) error {
-		rows, _ := conn.Query(ctx, sql, args...)
-		result, err = pgx.CollectRows(rows, convert)
+		var batch pgx.Batch
+		batch.Queue("BEGIN READ ONLY")
+		// The simple protocol joins the statements, and this one may end with a comment.
+		batch.Queue(sql+"\n", args...).Query(func(rows pgx.Rows) (err error) {
+			result, err = pgx.CollectRows(rows, convert)
+			return err
+		})
+		batch.Queue("COMMIT")
+		err := conn.SendBatch(ctx, &batch).Close()
+		if hasState(err, "25006") {
+			return fmt.Errorf("a retry would repeat this statement's write; use Write or a typed call: %v", err)
+		}
 		return err
 	})
 	return result, err
@@ -136,8 +145,19 @@ func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, a
 	if err := checkWrite(sql, args); err != nil {
 		return result, err
 	}
-	r := &request{requestID, requestID != ""}
-	err = c.write(ctx, plan{isCallers: true}, r, func(conn *connection) error { return r.run(ctx, conn, sql, args, &result) })
+	r, p, hasFailed := &request{requestID, requestID != ""}, plan{isCallers: true, deadline: time.Now().Add(c.options.Timeout)}, false
+	err = c.write(ctx, p, r, func(conn *connection) error {
+		err := r.run(ctx, conn, sql, args, &result)
+		hasFailed = hasFailed || hasAnswer(err)
+		return err
+	})
+	// The statement may have failed after its write, which an error does not undo.
+	if err != nil && hasFailed && !r.isInDoubt && r.id != "" {
+		var outcome string
+		if c.query(ctx, p, &outcome, "SELECT outcome FROM @paxos_outcome($1, true)", r.id) != nil || outcome != "not applied" {
+			err = &UnknownOutcomeError{r.id, err}
+		}
+	}
 	return result, err
 }
 

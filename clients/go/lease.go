@@ -254,14 +254,16 @@ func (c *Client) scheduleRenewal(lease *Lease) {
 }
 
 func (c *Client) renew() {
-	k, p := &c.keeper, plan{deadline: never, limit: c.options.NodeTimeout}
+	k, p := &c.keeper, plan{limit: c.options.NodeTimeout}
 	k.mutex.Lock()
 	if k.due = (time.Time{}); k.isRenewing || len(k.leases) == 0 || c.open.Err() != nil {
 		k.mutex.Unlock()
 		return
 	}
 	for lease := range k.leases { // A silent node must leave time to try the others.
-		p.deadline, p.limit = earlier(p.deadline, lease.deadline()), min(p.limit, lease.ttl/5)
+		if p.limit = min(p.limit, lease.ttl/5); lease.deadline().After(p.deadline) {
+			p.deadline = lease.deadline()
+		}
 	}
 	c.mutex.Lock()
 	if p.first, c.reserve, c.needsReserve, k.isRenewing = c.reserve, nil, false, true; p.first != nil {

@@ -7,8 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,8 +20,8 @@ import (
 var (
 	// After these SQLSTATEs, as after a lost connection, a write may have been applied.
 	inDoubt = []string{"08006", "08P01", "40003", "57P01", "57P02", "57P03"}
-	// After these it was not, but another node may succeed.  A standby answers 25006 to a role that it does not relay.
-	refused = []string{"25006", "53000", "53100", "55000", "XX000", "XX001"}
+	// After these it was not, but another node may succeed.
+	refused = []string{"53000", "53100", "55000", "XX000", "XX001"}
 	// These say nothing about the node.  A statement of the caller's may have asked for the last two, as with NOWAIT.
 	passing = []string{"40001", "57014", "40P01", "55P03"}
 
@@ -32,10 +34,11 @@ const (
 	// So many of the pool's connections can wait on the server.  Further watches and waiters poll, at 200 statements a second in all.
 	waitsMax     = 6
 	pollInterval = 5 * time.Millisecond
-	// With the first setting, the server ends a statement whose connection was closed, even if no cancel request reaches it.
+	// With the first setting, the server ends a statement whose connection was closed.  A cancel request would need a node that answers.
 	setup = `SELECT set_config('client_connection_check_interval', '100', false), set_config('client_encoding', 'UTF8', false),
 		coalesce((SELECT extnamespace::regnamespace::text FROM pg_extension WHERE extname = 'paxoskv'), 'public'),
-		current_setting('transaction_isolation') = 'read committed'`
+		current_setting('transaction_isolation') = 'read committed',
+		(SELECT pg_is_in_recovery() OR setting = 'on' AND source = 'configuration file' FROM pg_settings WHERE name = 'default_transaction_read_only')`
 )
 
 type connection struct {
@@ -43,6 +46,7 @@ type connection struct {
 	node            int
 	schema          string
 	isReadCommitted bool
+	isNodeReadOnly  bool
 }
 
 // qualify completes one of the library's statements, in which @ stands for the extension's schema.
@@ -54,18 +58,22 @@ func (conn *connection) setDeadline(deadline time.Time) {
 	_ = conn.PgConn().Conn().SetDeadline(deadline) // The next statement reports a broken socket.
 }
 
+// isInDoubt does not trust pgconn.SafeToRetry, which can be true after a lost reply.  A connection that is still usable has had its
+// answer, or the driver has rejected the arguments.
 func (conn *connection) isInDoubt(err error) bool {
-	return err != nil && !pgconn.SafeToRetry(err) && (conn.IsClosed() || pgconn.Timeout(err) || hasState(err, inDoubt...))
+	return err != nil && (conn.IsClosed() || conn.PgConn().IsBusy() || pgconn.Timeout(err) || hasState(err, inDoubt...))
 }
 
 func (conn *connection) isOfNode(err error) bool {
-	return conn.IsClosed() || pgconn.Timeout(err) || errors.Is(err, errSilence) || hasState(err, inDoubt...) || hasState(err, refused...)
+	// A standby answers 25006 to a role that it does not relay.  A read-only role gets it everywhere.
+	return conn.isInDoubt(err) || errors.Is(err, errSilence) || hasState(err, refused...) || conn.isNodeReadOnly && hasState(err, "25006")
 }
 
 func (conn *connection) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
-	_ = conn.Close(ctx) // The socket is closed in any case.
+	_ = conn.Close(ctx)
+	_ = conn.PgConn().Conn().Close() // After an interruption, pgx would keep the socket for up to 15 s.
 }
 
 func hasState(err error, states ...string) bool {
@@ -79,7 +87,7 @@ type attempt func(*connection) error
 type plan struct {
 	deadline  time.Time     // Options.Timeout from now by default
 	wait      time.Duration // for which the statement waits on purpose
-	limit     time.Duration // for each attempt, besides the wait: Options.NodeTimeout by default
+	limit     time.Duration // for each statement, besides the wait: Options.NodeTimeout by default
 	isCallers bool          // the statement is
 	first     *connection
 	avoid     *connection // its node is tried last
@@ -92,7 +100,7 @@ func (c *Client) call(ctx context.Context, p plan, run attempt) error {
 	if err := c.takeSlot(ctx, p.deadline); err != nil {
 		return err
 	}
-	defer func() { <-c.slots }()
+	defer c.freeSlot()
 	conn, err := c.retry(ctx, p, run)
 	if err == nil {
 		c.giveBack(conn, false)
@@ -120,6 +128,15 @@ func (c *Client) takeSlot(ctx context.Context, deadline time.Time) error {
 	return fmt.Errorf("%w: all connections are in use: %w", ErrUnavailable, cmp.Or(ctx.Err(), context.DeadlineExceeded))
 }
 
+func (c *Client) freeSlot() {
+	for owed := c.owed.Load(); owed > 0; owed = c.owed.Load() {
+		if c.owed.CompareAndSwap(owed, owed-1) {
+			return
+		}
+	}
+	<-c.slots
+}
+
 // retry tries one node after another.  The client follows only once this has succeeded, so it never moves to a dead node.
 // The caller must have a slot, and give the connection back.
 func (c *Client) retry(ctx context.Context, p plan, run attempt) (*connection, error) {
@@ -135,7 +152,7 @@ func (c *Client) retry(ctx context.Context, p plan, run attempt) (*connection, e
 			c.noteAnswer(start, node)
 			return conn, nil
 		}
-		isOfNode, isSilent := conn == nil || conn.isOfNode(err), pgconn.Timeout(err) || errors.Is(err, context.Canceled)
+		isOfNode, isSilent := conn == nil || conn.isOfNode(err), pgconn.Timeout(err) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 		if conn != nil {
 			c.giveBack(conn, isOfNode)
 			begun = begun.Add(p.wait)
@@ -174,26 +191,66 @@ func hasAnswer(err error) bool {
 
 // try returns no connection if it could not open one.
 func (c *Client) try(ctx context.Context, p plan, node int, conn *connection, run attempt) (_ *connection, err error) {
-	patience := time.Now().Add(cmp.Or(p.limit, c.options.NodeTimeout))
 	if conn == nil {
-		if conn, err = c.connect(ctx, node, earlier(patience, p.deadline)); err != nil {
+		if conn, err = c.awaitLogin(ctx, node, p.deadline); err != nil {
 			return nil, err
 		}
 	}
-	conn.setDeadline(earlier(patience.Add(p.wait), p.deadline))
+	conn.setDeadline(earlier(time.Now().Add(cmp.Or(p.limit, c.options.NodeTimeout)+p.wait), p.deadline))
 	return conn, run(conn)
 }
 
-func (c *Client) connect(ctx context.Context, node int, deadline time.Time) (*connection, error) {
+// awaitLogin starts a login that outlasts its caller, or those with short deadlines would never get a connection.  So it has a slot of its own.
+func (c *Client) awaitLogin(ctx context.Context, node int, deadline time.Time) (*connection, error) {
+	type outcome struct {
+		conn *connection
+		err  error
+	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+	begun, done := time.Now(), make(chan outcome)
+	c.owed.Add(1)
+	go func() {
+		defer c.freeSlot()
+		conn, err := c.logIn(context.WithoutCancel(ctx), node)
+		select {
+		case done <- outcome{conn, err}:
+		case <-ctx.Done():
+			if err == nil {
+				c.giveBack(conn, false)
+			} else {
+				c.noteSilence(node, begun)
+			}
+		}
+	}()
+	select {
+	case login := <-done:
+		return login.conn, login.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (c *Client) logIn(ctx context.Context, node int) (*connection, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.options.NodeTimeout)
+	defer cancel()
 	defer context.AfterFunc(c.open, cancel)()
-	driver, err := c.options.Connect(ctx, c.nodes[node].Copy())
+	// After the login, pgx dials only for cancel requests, which would exceed the limit on connections.
+	var isOver atomic.Bool
+	defer isOver.Store(true)
+	config := c.nodes[node].Copy()
+	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if isOver.Load() {
+			return nil, net.ErrClosed
+		}
+		return c.nodes[node].DialFunc(ctx, network, address)
+	}
+	driver, err := c.options.Connect(ctx, config)
 	if err != nil {
 		return nil, err
 	}
 	conn := &connection{Conn: driver, node: node}
-	err = conn.QueryRow(ctx, setup, pgx.QueryExecModeExec).Scan(nil, nil, &conn.schema, &conn.isReadCommitted)
+	err = conn.QueryRow(ctx, setup, pgx.QueryExecModeExec).Scan(nil, nil, &conn.schema, &conn.isReadCommitted, &conn.isNodeReadOnly)
 	if err == nil && conn.PgConn().TxStatus() != 'I' {
 		err = errors.New("the function Connect has left a transaction open")
 	}

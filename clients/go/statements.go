@@ -15,11 +15,16 @@ var (
 	quoted     = regexp.MustCompile(`(?is)--[^\n]*|/\*.*?\*/|\bE'(?:[^'\\]|\\.|'')*'|'[^']*'|\$(?:[a-z_]\w*)?\$.*?\$\w*\$`)
 	keyWrite   = regexp.MustCompile(`\bpaxos_(?:put|insert|update|cas|delete|batch|clear|increment|txn|lease_put)\w*\s*\(`)
 	tableWrite = regexp.MustCompile(`\b(?:insert\s+into|delete\s+from|merge\s+into|update\s[^(]*?\bset)\b`)
-	idArgument = regexp.MustCompile(`\brequest_id\s*(?:=>|:=)\s*(?:cast\s*)?\(?\s*\$(\d+)\s*(?:[,)]|::|as\b)`)
+	idArgument = regexp.MustCompile(`\brequest_id\s*(?:=>|:=)\s*(?:\$(\d+)|(?:cast\s*)?\(\s*\$(\d+)(?:\s+as\s+\w+|::\w+)?\s*\))(?:\s*::\s*[\w.]+)*\s*[,)]`)
 )
 
-func codeOf(sql string) string {
-	return strings.ToLower(strings.ReplaceAll(quoted.ReplaceAllString(sql, " "), `"`, ""))
+// isOption returns whether pgx takes the argument for an option, and not for a parameter.
+func isOption(arg any) bool {
+	switch arg.(type) {
+	case pgx.QueryExecMode, pgx.QueryResultFormats, pgx.QueryResultFormatsByOID:
+		return true
+	}
+	return false
 }
 
 // startOfCall returns the position after the parenthesis that encloses the given one.
@@ -36,28 +41,19 @@ func startOfCall(code string, position int) int {
 	return position
 }
 
-func checkRead(sql string) error {
-	code := codeOf(sql)
-	if tableWrite.MatchString(code) || len(keyWrite.FindAllStringIndex(code, -1)) > strings.Count(code, "request_id") {
-		return errors.New("a retry would repeat this statement's write; use Write or a typed call")
-	}
-	return nil
-}
-
 func checkWrite(sql string, args []any) error {
 	parameters := 1
 	for _, arg := range args {
-		switch arg.(type) {
-		case pgx.QueryRewriter:
+		if _, isRewriter := arg.(pgx.QueryRewriter); isRewriter {
 			return errors.New("pgx.NamedArgs and other rewriters would drop the request ID; pass $1, $2 and so on, and the last as request_id")
-		case pgx.QueryExecMode, pgx.QueryResultFormats, pgx.QueryResultFormatsByOID:
-		default:
+		}
+		if !isOption(arg) {
 			parameters++
 		}
 	}
-	code := codeOf(sql)
+	code := strings.ToLower(strings.ReplaceAll(quoted.ReplaceAllString(sql, " "), `"`, ""))
 	argument := idArgument.FindStringSubmatchIndex(code)
-	if argument == nil || code[argument[2]:argument[3]] != strconv.Itoa(parameters) {
+	if argument == nil || string(idArgument.ExpandString(nil, "$1$2", code, argument)) != strconv.Itoa(parameters) {
 		return errors.New("the statement must pass its last parameter as request_id => $" + strconv.Itoa(parameters))
 	}
 	isCovered := !tableWrite.MatchString(code)

@@ -52,6 +52,7 @@ type watch struct {
 	prefixes    []string
 	interrupted func()
 	failed      *connection
+	sent        time.Time // when the last statement was
 }
 
 // receiver gets each consistent point, even without events, and the time at which it was current, or zero.  It returns false to stop.
@@ -59,15 +60,17 @@ type receiver func(Changes, time.Time) bool
 
 // follow has a deadline only for the first consistent point.
 func (w *watch) follow(ctx context.Context, once bool, receive receiver) error {
-	c, deadline, isConfirmed := w.client, time.Now().Add(w.client.options.Timeout), false
+	c, deadline := w.client, time.Now().Add(w.client.options.Timeout)
+	var polled time.Time
+	isConfirmed := func() bool { return time.Since(polled) < c.options.NodeTimeout/2 } // recently enough to outlast a stream
 	pass := func(changes Changes, confirmed time.Time) bool {
 		w.after, deadline = changes.Revision, never
 		return receive(changes, confirmed)
 	}
 	for {
-		// A poll comes first, because only its end shows that the watch has caught up.
-		wait, end := time.Duration(0), func() {}
-		if isConfirmed {
+		// Polls and streams alternate.  A stream's rows may have waited in a buffer, so only a poll shows that the watch has caught up.
+		wait, end, wasConfirmed := time.Duration(0), func() {}, isConfirmed()
+		if wasConfirmed {
 			wait, end = c.beginWait()
 		}
 		mayResume, err := func() (bool, error) {
@@ -78,7 +81,10 @@ func (w *watch) follow(ctx context.Context, once bool, receive receiver) error {
 			return w.poll(ctx, plan{deadline: deadline}, pass)
 		}()
 		if err != nil {
+			polled = time.Time{}
 			w.interrupted()
+		} else if wait == 0 {
+			polled = w.sent
 		}
 		switch {
 		case err == errStopped || err == nil && once:
@@ -90,10 +96,9 @@ func (w *watch) follow(ctx context.Context, once bool, receive receiver) error {
 		case err != nil && !mayResume:
 			return err
 		}
-		if isConfirmed || err != nil {
+		if wasConfirmed && isConfirmed() || err != nil {
 			c.awaitPoll(ctx)
 		}
-		isConfirmed = err == nil
 	}
 }
 
@@ -103,11 +108,10 @@ func (w *watch) poll(ctx context.Context, p plan, receive receiver) (mayResume b
 	if mayResume, err = w.stream(ctx, p, 0, func(changes Changes, _ time.Time) bool { answer = append(answer, changes); return true }); err != nil {
 		return mayResume, err
 	}
-	received := time.Now()
 	for i, changes := range answer {
 		var confirmed time.Time
 		if i == len(answer)-1 {
-			confirmed = received
+			confirmed = w.sent
 		}
 		if !receive(changes, confirmed) {
 			return false, errStopped
@@ -121,12 +125,16 @@ func (w *watch) stream(ctx context.Context, p plan, wait time.Duration, receive 
 	if err := c.takeSlot(ctx, p.deadline); err != nil {
 		return false, err
 	}
-	defer func() { <-c.slots }()
+	defer c.freeSlot()
 	var rows pgx.Rows
 	p.wait, p.avoid = c.options.NodeTimeout, w.failed
+	begin := "BEGIN ISOLATION LEVEL READ COMMITTED"
+	if wait > 0 { // The timeout ends the stream, without an error.
+		begin += "; SET LOCAL statement_timeout = '" + interval(wait) + "'"
+	}
 	conn, err := c.retry(ctx, p, func(conn *connection) error {
-		if !conn.isReadCommitted {
-			if _, err := conn.Exec(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED"); err != nil {
+		if w.sent = time.Now(); wait > 0 || !conn.isReadCommitted {
+			if _, err := conn.Exec(ctx, begin); err != nil {
 				return err
 			}
 		}
@@ -146,7 +154,7 @@ func (w *watch) stream(ctx context.Context, p plan, wait time.Duration, receive 
 		rows.Close()
 		c.giveBack(conn, !isComplete)
 	}()
-	if err = w.read(ctx, conn, rows, receive); err == nil && !conn.isReadCommitted {
+	if err = w.read(ctx, conn, rows, receive); err == nil && (wait > 0 || !conn.isReadCommitted) {
 		_, err = conn.Exec(ctx, "COMMIT")
 	}
 	if w.failed, isComplete = conn, err == nil; isComplete {
@@ -158,13 +166,8 @@ func (w *watch) stream(ctx context.Context, p plan, wait time.Duration, receive 
 // read begins with the current row.
 func (w *watch) read(ctx context.Context, conn *connection, rows pgx.Rows, receive receiver) error {
 	var changes Changes
-	for patience, last := 2*w.client.options.NodeTimeout, time.Now(); ; {
-		// Rows that have waited in a buffer, as during a pause of this process, say nothing about the present.
-		if time.Since(last) > patience {
-			return errSilence
-		}
-		last = time.Now()
-		conn.setDeadline(last.Add(patience))
+	for {
+		conn.setDeadline(time.Now().Add(2 * w.client.options.NodeTimeout))
 		var kind string
 		var key, value *string
 		var revision, seen *int64
@@ -178,7 +181,7 @@ func (w *watch) read(ctx context.Context, conn *connection, rows pgx.Rows, recei
 			changes.Events = append(changes.Events, Event{kind, *key, *value, *revision})
 		}
 		if isConsistent != nil && *isConsistent {
-			if changes.Revision = *seen; !receive(changes, last) {
+			if changes.Revision = *seen; !receive(changes, time.Time{}) {
 				return errStopped
 			}
 			changes = Changes{}
