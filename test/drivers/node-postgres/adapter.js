@@ -8,7 +8,20 @@ const pg = require('pg');
 
 const [name, timeout, nodeTimeout, seconds, command, subject, requestId, ...nodes] = process.argv.slice(2);
 const connect = async (url) => new pg.Client(url.replace('app@', 'app:apple@'));
-const client = new Client(nodes, { timeout: 1000 * timeout, nodeTimeout: 1000 * nodeTimeout, ...(command === 'calls' && { connect }) });
+let [logins, mostLogins] = [0, 0];
+
+async function connectSlowly(url) {
+  mostLogins = Math.max(mostLogins, ++logins);
+  await sleep(1500);
+  logins--;
+  return new pg.Client(url);
+}
+
+const client = new Client(nodes, {
+  timeout: 1000 * timeout,
+  nodeTimeout: 1000 * nodeTimeout,
+  connect: name.startsWith('slow') ? connectSlowly : command === 'calls' ? connect : undefined,
+});
 const ttl = 1000 * seconds;
 
 const say = (...words) => writeSync(1, `${[name, ...words].map((word) => word ?? 'none').join(' ')}\n`);
@@ -30,6 +43,11 @@ const commands = {
   },
   async burst() {
     await Promise.all(Array.from({ length: 50 }, commands.write));
+  },
+  async hurry() {
+    const deadline = Date.now() + 5000;
+    const isServed = () => client.get(subject).then(() => true, () => Date.now() < deadline && isServed());
+    say((await Promise.all(times(30, isServed))).includes(true) ? 'served' : 'starved', mostLogins);
   },
   async repeat() {
     while (!(await isStopped())) await commands.write();
@@ -177,7 +195,17 @@ const commands = {
       () => client.increment('k', 5),
       () => client.put('k', '1', { tll: 5000 }),
       () => client.put('k', 1),
+      () => client.txn([], [{ op: 'delete_range', start_key: 'zz', end_key: undefined }]),
+      () => client.txn([{ key: 'k', exists: true, revision: undefined }], []),
+      () => client.txn([], [{ op: 'increment', key: 'nan', by: NaN }]),
+      () => client.write('SELECT paxos_delete($1, request_id => $2)', ['k'], { request_id: 'k' }),
+      () => client.write('SELECT paxos_delete($1, request_id => $2)', [{ json: 1n }]),
+      async () => new Client(nodes, { node_timeout: 5000 }),
+      () => client.batch(Promise.resolve({ k: '1' })),
       () => client.read('SELECT FROM paxos_get_many($1)', [['k']]),
+      async () => (await client.elect(name, 8080)).release(),
+      () => client.cache(['k'], { signal: new AbortController().signal }),
+      () => client.read('BEGIN; SELECT 1/0; COMMIT').catch(() => client.get('k')),
     ];
     for (const call of calls) say(await call().then(() => 'accepted', (error) => (error instanceof TypeError ? 'refused' : error)));
   },

@@ -3,12 +3,14 @@
 import asyncio
 import inspect
 import os
+import signal
 import subprocess
 import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from contextlib import suppress
+from typing import Any, NamedTuple
 
 import paxoskv
 import psycopg
@@ -55,7 +57,29 @@ def connect(conninfo):
     return (psycopg.AsyncConnection if is_async else psycopg.Connection).connect(conninfo, password="apple")
 
 
-settings = {"timeout": float(timeout), "node_timeout": float(node_timeout), "connect": connect if command == "calls" else None}
+logins: list[str] = []
+login_counts: list[int] = []
+
+
+def connect_slowly(conninfo: str) -> Any:
+    def pause() -> None:
+        logins.append(conninfo)
+        login_counts.append(len(logins))
+        time.sleep(1.5)
+        logins.pop()
+
+    async def connect_later() -> Any:
+        await loop.run_in_executor(ThreadPoolExecutor(1), pause)
+        return await connect(conninfo)
+
+    if is_async:
+        return connect_later()
+    pause()
+    return connect(conninfo)
+
+
+settings = {"timeout": float(timeout), "node_timeout": float(node_timeout),
+            "connect": connect_slowly if name.startswith("slow") else connect if command == "calls" else None}
 if is_async:
     threading.Thread(target=loop.run_forever, daemon=True).start()
 client = in_loop(paxoskv.AsyncClient, nodes, **settings) if is_async else paxoskv.Client(nodes, **settings)
@@ -80,6 +104,18 @@ def read():
 
 def burst():
     list(ThreadPoolExecutor(50).map(lambda _: write(), range(50)))
+
+
+def hurry() -> None:
+    def is_served(deadline: float) -> bool:
+        while time.monotonic() < deadline:
+            with suppress(paxoskv.Unavailable):
+                client.get(subject)
+                return True
+        return False
+
+    results = list(ThreadPoolExecutor(30).map(is_served, [time.monotonic() + 5] * 30))
+    say("served" if any(results) else "starved", max(login_counts))
 
 
 def repeat():
@@ -156,14 +192,20 @@ def ports():
 
 
 def crowd():
-    def take(lock, number):
-        with client.lock(lock, float(ttl)):
-            say("turn", lock.split("/")[-1], number)
+    def make_waiter(lock: str, number: int) -> threading.Thread:
+        # Threads could overtake each other on their way to a busy event loop.
+        call = asyncio.run_coroutine_threadsafe(client.target.lock(lock, float(ttl)), loop) if is_async else None
+
+        def take() -> None:
+            with Remote(call.result()) if call else client.lock(lock, float(ttl)):
+                say("turn", lock.split("/")[-1], number)
+
+        return threading.Thread(target=take)
 
     leases = [client.lease(float(ttl)) for _ in range(200)]
     caches = [client.cache(f"{subject}/") for _ in range(10)]
     locks = [client.lock(f"{subject}/{number}", float(ttl)) for number in range(11)]
-    waiters = [threading.Thread(target=take, args=(f"{subject}/{max(number - 139, 0)}", number)) for number in range(150)]
+    waiters = [make_waiter(f"{subject}/{max(number - 139, 0)}", number) for number in range(150)]
     for waiter in waiters:
         waiter.start()
         time.sleep(0.01)
@@ -233,10 +275,35 @@ def forks():
     say("parent", lock.held, client.txn([{"lock": subject, "token": lock.token}], []).succeeded, copy.current)
 
 
+def interrupted() -> None:
+    """Only the thread that forks survives, so a signal handler does it.  The child runs first, once the reply has arrived."""
+    def fork(*_: object) -> None:
+        time.sleep(1)
+        if pid := os.fork():
+            os.waitpid(pid, 0)
+
+    parent = os.getpid()
+    client.get("k")
+    signal.signal(signal.SIGALRM, fork)
+    signal.setitimer(signal.ITIMER_REAL, 0.2)
+    try:
+        client.read("SELECT pg_sleep(0.5)")
+        outcome = "served"
+    except paxoskv.Unavailable:
+        outcome = "unavailable"
+    say("parent" if os.getpid() == parent else "child", outcome)
+
+
+class Row(NamedTuple):
+    key: str
+
+
 def mistakes():
     for call in (lambda: client.read("SELECT paxos_get(%s)", ("k",)), lambda: client.read("SELECT paxos_get(%s)", ["k"]),
                  lambda: client.write("SELECT paxos_delete(%s, request_id => %s)", ["k"]), lambda: client.get("k\0x"),
-                 lambda: client.put("k", 1), lambda: client.read("SELECT FROM paxos_get_many(%s)", ["k"])):
+                 lambda: client.put("k", 1), lambda: client.write("SELECT paxos_delete(%s, request_id => %s)", Row("k")),
+                 lambda: client.write("SELECT paxos_put(%s, %s, request_id => %s)", "k", ("x",)), lambda: client.read("COPY (SELECT 1) TO STDOUT"),
+                 lambda: client.read("SELECT FROM paxos_get_many(%s)", ["k"]), lambda: client.elect(name, 8080).release()):
         try:
             call()
             say("accepted")

@@ -19,10 +19,13 @@ package PaxosKV::Libraries;
 #   ports SQL         three times, prints "port PORT", runs the statement, and waits briefly for the lock "taken"
 #   crowd NAME        keeps 200 leases, 11 locks, 150 waiters and ten caches until "stop" exists; then prints "held N" and "turn LOCK WAITER"
 #   calls PARTITION   makes each typed call, through connections of its own, and prints the results
-#   mistakes -        makes five calls that are typical mistakes in its language and a correct one, and prints "refused" or "accepted"
+#   mistakes -        makes calls that are typical mistakes in its language and then correct ones, and prints "refused" or "accepted"
+#   hurry KEY         reads the key in 30 callers, which retry for five seconds; prints "served" or "starved", and the most logins at once
 #   speed ROUNDS      prints the measurements of bench/libraries
 #   forks NAME        (Python) uses a client, a lock and a cache in four child processes
+#   interrupted -     (Python) forks during a call, and prints what that call gives in each process
 #
+# If NAME begins with "slow", each login takes 1.5 s.
 # A command that fails prints "unknown REQUEST_ID", "unavailable" or "error SQLSTATE".  All adapters append to one file, with their
 # names, so the order of its lines shows what happened first without a clock.
 
@@ -278,12 +281,22 @@ sub mistakes
 	my $urls = [ url(head()) ];
 	my @callers = start('mistaken', 'mistakes', '-', $urls, node_timeout => 60);
 	finish(@callers);
-	each_is([ map { join ' ', said($_) } @callers ], 'refused ' x 5 . 'accepted', 'arguments that are certainly a mistake are refused');
+	my %counts = (python => [ 8, 2 ], asyncio => [ 8, 2 ], go => [ 5, 2 ], node => [ 12, 4 ]);
+	for my $i (0 .. $#languages)
+	{
+		my ($wrong, $right) = @{ $counts{ $languages[$i] } };
+		is(join(' ', said($callers[$i])), join(' ', ('refused') x $wrong, ('accepted') x $right),
+			"$languages[$i]: arguments that are certainly a mistake are refused");
+	}
 	my @cases = (
 		[ write => "SELECT paxos_put('k', 'v', \$1) /* request_id => \$1) */", qr/as request_id/ ],
 		[ write => "SELECT paxos_increment('k'), no_write(request_id => \$1)", qr/does not cover/ ],
 		[ write => "INSERT INTO t SELECT paxos_increment('k', request_id => \$1)", qr/does not cover/ ],
 		[ read => "SELECT paxos_increment('k')", qr/would repeat/ ],
+		[ read => "SELECT paxos_increment('k', request_id => paxos_request_id())", qr/would repeat/ ],
+		[ read => "SELECT paxos_try_lock('k/<L>')", qr/would repeat/ ],
+		[ write => "SELECT paxos_increment('k', request_id => \$1::text || random())", qr/as request_id/ ],
+		[ write => "SELECT paxos_increment(key, request_id => \$1) FROM unnest('{row1/<L>,row2/<L>}'::text[]) AS key", qr/^unknown \S+$/ ],
 		[ write => "SELECT length('paxos_put(') + paxos_increment(lower('K<L>'), REQUEST_ID := CAST(\$1 AS text))", qr/^value 11$/ ]);
 	for my $i (0 .. $#cases)
 	{
@@ -291,6 +304,8 @@ sub mistakes
 		each_is([ finish(start("sql$i", $command, $sql, $urls, node_timeout => 60)) ], $expected, "$command: $sql");
 	}
 	is($cluster->get(head(), 'k'), '', 'none of the refused calls has written');
+	my @readers = start('read-only', 'attempt', 'k', [ url(head()) . '&options=-cdefault_transaction_read_only%3Don' ], timeout => 10, node_timeout => 10);
+	each_is([ finish(@readers) ], 'error 25006', 'a session that may not write is not taken for an outage');
 	return;
 }
 
@@ -300,6 +315,8 @@ sub forks
 	finish(my ($name) = start('forker', 'forks', 'forked', [ url(head()) ], node_timeout => 60, ttl => 60));
 	is(join(', ', said($name)), 'child true false true true new, ' x 4 . 'parent true true true',
 		"a forked process has its own connections and cache, and not its parent's lock");
+	finish(($name) = start('interrupted', 'interrupted', '-', [ url(head()) ], node_timeout => 10));
+	is(join(', ', said($name)), 'child unavailable, parent served', 'a call that survives a fork, as greenlets do, leaves its reply to the parent');
 	return;
 }
 
@@ -351,6 +368,20 @@ sub abandoned_statements
 	return;
 }
 
+sub slow_logins
+{
+	my $head = head();
+	my @hasty = start('slow-reader', 'hurry', 'k', [ url($head) ], timeout => 0.5, node_timeout => 20);
+	each_is([ finish(@hasty) ], qr/^served (?:[1-9]|1[01])$/, 'callers whose deadlines are shorter than a login are served, by at most eleven logins');
+	my @holders = start('slow-holder', 'elect', 'slow/<L>', [ url($head, 'slow') ], node_timeout => 20, ttl => 7);
+	await(qr/^granted/, @holders);
+	$cluster->query($head, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'slow'");
+	sleep 6.5;
+	each_is([ last_said(@holders) ], qr/^granted/, 'a login that takes over a fifth of the TTL costs no lock');
+	kill_program(@runs{@holders});
+	return;
+}
+
 # ---------------------------------------------------------------- locks
 
 # Forwards one client to the port, but closes its connection in place of the reply to a statement that takes a lock.
@@ -379,6 +410,24 @@ sub lost_grants
 	close $listener;
 	each_is([ finish(@jobs) ], 'granted', 'an attempt at a lock does not lose to itself if its reply is lost');
 	is($cluster->query(head(), "SELECT count(paxos_end_lease(token)) FROM paxoskv.locks WHERE name LIKE 'nightly/%'"), scalar @jobs, '... and leaves one place');
+	return;
+}
+
+# These options change how the drivers report a missing reply.
+sub driver_options
+{
+	my $head = head();
+	local @languages = 'node';
+	my @impatient = start('impatient', 'write', 'SELECT misbehave(' . increment('impatient') . ')', [ url($head, 'silent') . '&query_timeout=500', url($head) ]);
+	each_is([ finish(@impatient) ], 'value 1', 'query_timeout does not make an applied write fail');
+
+	@languages = 'go';
+	my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 10);
+	my $proxy = 'postgresql://app:apple@127.0.0.1:' . $listener->sockport . '/postgres?sslmode=disable&default_query_exec_mode=simple_protocol';
+	my @simple = start('simple', 'write', 'SELECT ' . increment('no_lock'), [$proxy], timeout => 4, node_timeout => 4);
+	lose_reply(scalar $listener->accept, $cluster->node($head)->port);
+	close $listener;
+	each_is([ finish(@simple) ], qr/^unknown \S+$/, 'in the simple protocol too, a lost reply leaves the outcome unknown');
 	return;
 }
 
@@ -427,6 +476,29 @@ sub paused_caches
 	await(qr/^current 2$/, @watchers);
 	each_is([ map { my @lines = said($_); join ' ', grep { /^current [01]/ } @lines[ $before{$_} .. $#lines ] } @watchers ], '',
 		'after a pause, a cache is not current until it has caught up');
+	kill_program(@runs{@watchers});
+	return;
+}
+
+# The node stops while its last change waits in those sockets.
+sub buffered_changes
+{
+	my $head = head();
+	my ($follower) = others($head);
+	$cluster->put($head, 'buffered', 0);
+	my @watchers = start('late-reader', 'status', 'buffered', [ url($follower) ], node_timeout => 3);
+	await(qr/^current 0$/, @watchers);
+	$runs{$_}{handle}->signal('STOP') for @watchers;
+	$cluster->put($head, 'buffered', 1);
+	$cluster->get($follower, 'buffered') if !is_physical();    # waits until that node has the change
+	$cluster->pause($follower);
+	sleep 2.5;
+	$runs{$_}{handle}->signal('CONT') for @watchers;
+	sleep 3.5;
+	my %before = map { $_ => scalar said($_) } @watchers;
+	$cluster->wait_for('the next reports', sub { all { said($_) > $before{$_} + 1 } @watchers });
+	each_is([ map { (said($_))[ $before{$_} + 1 ] } @watchers ], qr/^stale/, 'a change that is read late does not keep a cache current');
+	$cluster->resume($follower);
 	kill_program(@runs{@watchers});
 	return;
 }
@@ -591,9 +663,12 @@ sub run_scenarios
 	}
 	crowds('crowd', $options{shard} ? ($options{shard}, 1) : ($cluster, head()));
 	abandoned_statements();
+	slow_logins();
 	lost_grants();
+	driver_options();
 	long_waits();
 	paused_caches();
+	buffered_changes();
 	lost_replies();
 	expired_ids();
 	bursts();

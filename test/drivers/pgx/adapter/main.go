@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -31,7 +32,24 @@ var (
 	client = must(paxoskv.New(os.Args[8:], paxoskv.Options{Timeout: seconds(os.Args[2]), NodeTimeout: seconds(os.Args[3]), Connect: connect}))
 )
 
+var logins struct {
+	sync.Mutex
+	now, most int
+}
+
+func countLogin(change int) {
+	logins.Lock()
+	defer logins.Unlock()
+	logins.now += change
+	logins.most = max(logins.most, logins.now)
+}
+
 func connect(ctx context.Context, config *pgx.ConnConfig) (*pgx.Conn, error) {
+	if strings.HasPrefix(name, "slow") {
+		countLogin(1)
+		time.Sleep(1500 * time.Millisecond)
+		countLogin(-1)
+	}
 	if command == "calls" {
 		config.Password = "apple"
 	}
@@ -82,6 +100,26 @@ func burst() {
 		group.Go(write)
 	}
 	group.Wait()
+}
+
+func hurry() {
+	var group sync.WaitGroup
+	var isServed atomic.Bool
+	deadline := time.Now().Add(5 * time.Second)
+	for range 30 {
+		group.Go(func() {
+			for time.Now().Before(deadline) {
+				if _, _, err := client.Get(ctx, subject); err == nil {
+					isServed.Store(true)
+					return
+				}
+			}
+		})
+	}
+	group.Wait()
+	logins.Lock()
+	defer logins.Unlock()
+	say(map[bool]string{true: "served", false: "starved"}[isServed.Load()], logins.most)
 }
 
 func repeat() {
@@ -308,11 +346,12 @@ func mistakes() {
 	judge(client.Batch(ctx, map[string]string{"k": "\xff"}))
 	judge(client.Txn(ctx, nil, []paxoskv.Operation{{"op": "put", "key": "k", "value": "\xff"}}, nil))
 	judge(paxoskv.Write[bool](ctx, client, "SELECT paxos_delete($1, request_id => $2)", pgx.QueryExecModeExec, "k"))
+	judge(paxoskv.Read(ctx, client, pgx.RowTo[*string], "SELECT paxos_get($1)", pgx.QueryExecModeExec, "k"))
 }
 
 func main() {
 	defer client.Close()
 	map[string]func(){"write": write, "burst": burst, "repeat": repeat, "turns": turns, "elect": elect,
 		"register": register, "cancel": cancel, "cache": cache, "status": status, "read": read, "attempt": attempt,
-		"watch": watch, "ports": ports, "crowd": crowd, "calls": calls, "mistakes": mistakes, "speed": speed}[command]()
+		"watch": watch, "ports": ports, "crowd": crowd, "calls": calls, "mistakes": mistakes, "speed": speed, "hurry": hurry}[command]()
 }
