@@ -81,14 +81,14 @@ $cluster->wait_until_formed;
 
 # ---------------------------------------------------------------- a rate limit
 
-# Node 1 has a call of each chosen, cannot say so, and is killed.
-kill 'STOP', $cluster->worker_pid(1, 'apply');
 $cluster->put(1, 'flags/reports', 'on');
 my $reporter = $recipes->start('node', 'reports', 1, 'ann');
 $cluster->wait_for('two reports', sub { output($reporter) =~ /^report 2$/m });
 kill_program($reporter);
 like($cluster->get(1, 'leader/reports'), qr/^ann$/, 'a leader counts its reports while the flag is on');
 
+# Node 1 has a call of each chosen, cannot say so, and is killed.
+kill 'STOP', $cluster->worker_pid(1, 'apply');
 my @limiters = map { $recipes->start($_, 'limit', 1, 'alice') } qw(python node);
 $cluster->wait_for('both to count', sub { ($cluster->get(2, 'rate/alice') || 0) >= 2 });
 $recipes->kill_node(1);
