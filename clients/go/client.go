@@ -154,7 +154,8 @@ func WriteWithID[T any](ctx context.Context, c *Client, requestID, sql string, a
 	// The statement may have failed after its write, which an error does not undo.
 	if err != nil && hasFailed && !r.isInDoubt && r.id != "" {
 		var outcome string
-		if c.query(ctx, p, &outcome, "SELECT outcome FROM @paxos_outcome($1, true)", r.id) != nil || outcome != "not applied" {
+		refusal := c.query(ctx, p, &outcome, "SELECT outcome FROM @paxos_outcome($1, true)", r.id)
+		if outcome != "not applied" && !hasState(refusal, "25006") {
 			err = &UnknownOutcomeError{r.id, err}
 		}
 	}

@@ -120,7 +120,11 @@ func (c *Client) queueFor(ctx context.Context, name string, ttl time.Duration) (
 		if wait == 0 {
 			c.awaitPoll(ctx)
 		}
-		err = c.query(ctx, plan{wait: wait}, &lease.Token, "SELECT coalesce(@paxos_lease_lock($1, $2, $3), 0)", lease.number, name, interval(wait))
+		var token int64
+		err = c.query(ctx, plan{wait: wait}, &token, "SELECT coalesce(@paxos_lease_lock($1, $2, $3), 0)", lease.number, name, interval(wait))
+		c.keeper.mutex.Lock()
+		lease.Token = token
+		c.keeper.mutex.Unlock()
 		end()
 	}
 	if err != nil || lease.Token == 0 || !lease.Held() {
@@ -254,7 +258,7 @@ func (c *Client) scheduleRenewal(lease *Lease) {
 }
 
 func (c *Client) renew() {
-	k, p := &c.keeper, plan{limit: c.options.NodeTimeout}
+	k, p := &c.keeper, plan{limit: c.options.NodeTimeout, isRenewal: true}
 	k.mutex.Lock()
 	if k.due = (time.Time{}); k.isRenewing || len(k.leases) == 0 || c.open.Err() != nil {
 		k.mutex.Unlock()
@@ -265,11 +269,7 @@ func (c *Client) renew() {
 			p.deadline = lease.deadline()
 		}
 	}
-	c.mutex.Lock()
-	if p.first, c.reserve, c.needsReserve, k.isRenewing = c.reserve, nil, false, true; p.first != nil {
-		c.busy[p.first] = struct{}{}
-	}
-	c.mutex.Unlock()
+	k.isRenewing = true
 	k.mutex.Unlock()
 
 	conn, err := c.retry(context.Background(), p, c.renewDue)
@@ -300,16 +300,16 @@ func (c *Client) renewDue(conn *connection) error {
 			due = append(due, lease)
 		}
 	}
-	k.mutex.Unlock()
 	// One lease can fail the call, as after a revoke, and must not cost the others theirs.  The map's order makes the half a random one.
 	leases := due[:min(len(due), renewedMax)]
 	if k.isRefused {
 		leases = leases[:(len(leases)+1)/2]
 	}
 	numbers := make([]int64, len(leases))
-	for i, lease := range leases {
-		numbers[i] = lease.number
+	for i, lease := range leases { // Unlike the lease's number, a token is refused once somebody has released its lock.
+		numbers[i] = cmp.Or(lease.Token, lease.number)
 	}
+	k.mutex.Unlock()
 	var ended []int64
 	err := conn.QueryRow(context.Background(),
 		conn.qualify("SELECT array_agg(lease ORDER BY lease) FROM @paxos_keep_alive_many($1) WHERE remaining IS NULL"), numbers).Scan(&ended)
@@ -318,8 +318,8 @@ func (c *Client) renewDue(conn *connection) error {
 	}
 	k.mutex.Lock()
 	defer k.mutex.Unlock()
-	for _, lease := range leases {
-		if _, hasEnded := slices.BinarySearch(ended, lease.number); hasEnded || !lease.isHeld() {
+	for i, lease := range leases {
+		if _, hasEnded := slices.BinarySearch(ended, numbers[i]); hasEnded || !lease.isHeld() {
 			lease.lose()
 			delete(k.leases, lease)
 		} else {

@@ -89,7 +89,7 @@ type plan struct {
 	wait      time.Duration // for which the statement waits on purpose
 	limit     time.Duration // for each statement, besides the wait: Options.NodeTimeout by default
 	isCallers bool          // the statement is
-	first     *connection
+	isRenewal bool
 	avoid     *connection // its node is tried last
 }
 
@@ -143,9 +143,12 @@ func (c *Client) retry(ctx context.Context, p plan, run attempt) (*connection, e
 	start := c.firstNode(p)
 	var failure error
 	for node, pause := start, 50*time.Millisecond; ctx.Err() == nil && c.open.Err() == nil && time.Now().Before(p.deadline); {
-		begun, reused := time.Now(), p.first
-		if p.first = nil; reused == nil {
-			reused = c.borrow(node)
+		begun, reused := time.Now(), c.borrow(node, p.isRenewal)
+		if reused != nil {
+			node = reused.node
+		}
+		if failure == nil {
+			start = node
 		}
 		conn, err := c.try(ctx, p, node, reused, run)
 		if err == nil {
@@ -178,9 +181,6 @@ func (c *Client) retry(ctx context.Context, p plan, run attempt) (*connection, e
 			pause = min(2*pause, 400*time.Millisecond)
 		}
 	}
-	if p.first != nil {
-		c.giveBack(p.first, false)
-	}
 	return nil, errors.Join(ErrUnavailable, cmp.Or(ctx.Err(), c.open.Err(), context.DeadlineExceeded), failure)
 }
 
@@ -192,7 +192,11 @@ func hasAnswer(err error) bool {
 // try returns no connection if it could not open one.
 func (c *Client) try(ctx context.Context, p plan, node int, conn *connection, run attempt) (_ *connection, err error) {
 	if conn == nil {
-		if conn, err = c.awaitLogin(ctx, node, p.deadline); err != nil {
+		deadline := p.deadline
+		if p.isRenewal { // It does not wait long for a login, but takes its connection whenever it arrives.
+			deadline = earlier(deadline, time.Now().Add(p.limit))
+		}
+		if conn, err = c.awaitLogin(ctx, node, deadline); err != nil {
 			return nil, err
 		}
 	}
@@ -266,9 +270,6 @@ func (c *Client) logIn(ctx context.Context, node int) (*connection, error) {
 }
 
 func (c *Client) firstNode(p plan) int {
-	if p.first != nil {
-		return p.first.node
-	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if p.avoid != nil && p.avoid.node == c.node {
@@ -297,9 +298,16 @@ func (c *Client) noteSilence(node int, since time.Time) {
 	}
 }
 
-func (c *Client) borrow(node int) *connection {
+// borrow gives a renewal the reserved connection.  If there is none, the next connection that becomes free takes its place.
+func (c *Client) borrow(node int, isRenewal bool) *connection {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	if reserve := c.reserve; isRenewal {
+		if c.reserve, c.needsReserve = nil, reserve == nil; reserve != nil {
+			c.busy[reserve] = struct{}{}
+			return reserve
+		}
+	}
 	for i, conn := range slices.Backward(c.idle) {
 		if conn.node == node {
 			c.idle, c.busy[conn] = slices.Delete(c.idle, i, i+1), struct{}{}

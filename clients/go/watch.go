@@ -53,6 +53,7 @@ type watch struct {
 	interrupted func()
 	failed      *connection
 	sent        time.Time // when the last statement was
+	hasSlot     bool
 }
 
 // receiver gets each consistent point, even without events, and the time at which it was current, or zero.  It returns false to stop.
@@ -67,14 +68,24 @@ func (w *watch) follow(ctx context.Context, once bool, receive receiver) error {
 		w.after, deadline = changes.Revision, never
 		return receive(changes, confirmed)
 	}
+	maxWait, end := time.Duration(0), func() {}
+	defer func() {
+		if end(); w.hasSlot {
+			c.freeSlot()
+		}
+	}()
 	for {
 		// Polls and streams alternate.  A stream's rows may have waited in a buffer, so only a poll shows that the watch has caught up.
-		wait, end, wasConfirmed := time.Duration(0), func() {}, isConfirmed()
+		wait, wasConfirmed := time.Duration(0), isConfirmed()
 		if wasConfirmed {
-			wait, end = c.beginWait()
+			// A watch that may wait on the server keeps its slot, so that other calls cannot delay its next statement.
+			if maxWait == 0 {
+				maxWait, end = c.beginWait()
+				w.hasSlot = maxWait > 0 && c.takeSlot(ctx, never) == nil
+			}
+			wait = maxWait
 		}
 		mayResume, err := func() (bool, error) {
-			defer end()
 			if wait > 0 {
 				return w.stream(ctx, plan{deadline: deadline}, wait, pass)
 			}
@@ -122,10 +133,12 @@ func (w *watch) poll(ctx context.Context, p plan, receive receiver) (mayResume b
 
 func (w *watch) stream(ctx context.Context, p plan, wait time.Duration, receive receiver) (mayResume bool, err error) {
 	c := w.client
-	if err := c.takeSlot(ctx, p.deadline); err != nil {
-		return false, err
+	if !w.hasSlot {
+		if err := c.takeSlot(ctx, p.deadline); err != nil {
+			return false, err
+		}
+		defer c.freeSlot()
 	}
-	defer c.freeSlot()
 	var rows pgx.Rows
 	p.wait, p.avoid = c.options.NodeTimeout, w.failed
 	begin := "BEGIN ISOLATION LEVEL READ COMMITTED"

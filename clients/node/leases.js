@@ -239,11 +239,13 @@ class Keeper {
     const half = this.#isRefused ? due.filter(() => Math.random() < 0.5) : [];
     const leases = (half.length > 0 ? half : due).slice(0, RENEWED_MAX);
     this.#isRefused = true;
-    const rows = await connection.query('SELECT lease FROM @paxos_keep_alive_many($1) WHERE remaining IS NULL', [leases.map((lease) => lease.number)]);
+    // Unlike the lease's number, a token is refused once somebody has released its lock.
+    const numbers = leases.map((lease) => String(lease.token || lease.number));
+    const rows = await connection.query('SELECT lease FROM @paxos_keep_alive_many($1) WHERE remaining IS NULL', [numbers]);
     this.#isRefused = leases.length < due.length;
     const ended = new Set(rows.flat());
-    for (const lease of leases) {
-      if (ended.has(lease.number)) lease.lose();
+    for (const [index, lease] of leases.entries()) {
+      if (ended.has(numbers[index])) lease.lose();
       else if (lease.held) lease.renewed = sent;
     }
   }

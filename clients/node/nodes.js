@@ -194,7 +194,7 @@ class Connection {
 
 /**
  * How a call is retried.  "wait" is the time for which the statement waits on purpose, and "limit" is for the rest of an attempt.
- * @typedef {{ deadline?: number, wait?: number, limit?: number, signal?: AbortSignal, passing?: string[], first?: Connection, avoid?: number }} Plan
+ * @typedef {{ deadline?: number, wait?: number, limit?: number, signal?: AbortSignal, passing?: string[], isRenewal?: boolean, avoid?: number }} Plan
  * @typedef {{ id?: string, isInDoubt: boolean }} Request
  */
 
@@ -277,10 +277,7 @@ class Nodes {
 
   /** Like call(), but on the reserved connection. @param {(connection: Connection) => Promise<void>} attempt @param {Plan} plan */
   async renew(attempt, plan) {
-    const first = this.#reserve;
-    this.#reserve = undefined;
-    this.needsReserve = false;
-    const [connection] = await this.retry(attempt, { ...plan, first }).finally(() => (this.needsReserve = true));
+    const [connection] = await this.retry(attempt, { ...plan, isRenewal: true }).finally(() => (this.needsReserve = true));
     this.giveBack(connection);
   }
 
@@ -289,18 +286,22 @@ class Nodes {
    * The caller must have a slot, and give the connection back.
    * @template T @param {(connection: Connection) => Promise<T>} attempt @param {Plan} plan @returns {Promise<[Connection, T]>}
    */
-  async retry(attempt, { deadline = Infinity, wait = 0, limit = this.nodeTimeout, signal, passing = PASSING, first, avoid }) {
-    const start = first?.node ?? (this.#node + Number(this.#node === avoid)) % this.#urls.length;
+  async retry(attempt, { deadline = Infinity, wait = 0, limit = this.nodeTimeout, signal, passing = PASSING, isRenewal, avoid }) {
+    let start = (this.#node + Number(this.#node === avoid)) % this.#urls.length;
     let cause;
-    for (let node = start, pause = 50, begun; (begun = now()) < deadline && !this.closed.aborted && !signal?.aborted; first = undefined) {
-      const reused = first && !first.isBroken ? first : this.#borrow(node);
+    for (let node = start, pause = 50, begun; (begun = now()) < deadline && !this.closed.aborted && !signal?.aborted; ) {
+      // A renewal does not wait long for a login, but takes its connection whenever it arrives.
+      const reused = (isRenewal ? this.#takeReserve() : undefined) ?? this.#borrow(node);
       const connection = reused ?? new Connection(node);
+      node = connection.node;
+      if (!cause) start = node;
       this.#busy.add(connection);
       try {
-        if (!reused && !(await this.#awaitLogin(connection, deadline, signal))) {
+        if (!reused && !(await this.#awaitLogin(connection, isRenewal ? Math.min(deadline, begun + limit) : deadline, signal))) {
           this.#noteSilence(node, begun);
           cause ??= new Error('the login has not finished in time');
-          break;
+          node = (node + 1) % this.#urls.length;
+          continue;
         }
         if (!reused) begun = now();
         signal?.addEventListener('abort', connection.interrupt);
@@ -327,7 +328,6 @@ class Nodes {
         pause = Math.min(2 * pause, 400);
       }
     }
-    if (first) this.giveBack(first);
     if (signal?.aborted) throw new Unavailable('the call was aborted', { cause: signal.reason });
     throw new Unavailable(this.closed.aborted ? 'the client is closed' : `no node is available: ${cause}`, { cause });
   }
@@ -429,6 +429,14 @@ class Nodes {
     this.#silence += Math.max(now() - Math.max(since, this.#silenceCounted), 0);
     this.#silenceCounted = now();
     if (this.#silence >= this.nodeTimeout) this.#moveTo((node + 1) % this.#urls.length);
+  }
+
+  /** If there is none, the next connection that becomes free takes its place. */
+  #takeReserve() {
+    const reserve = this.#reserve?.isBroken ? undefined : this.#reserve;
+    this.#reserve = undefined;
+    this.needsReserve = !reserve;
+    return reserve;
   }
 
   /** @param {number} node */

@@ -146,8 +146,11 @@ class Client {
     } catch (error) {
       if (!hasFailed || !request.id || error instanceof UnknownOutcome) throw error;
       // The statement may have failed after its write, which an error does not undo.
-      const rows = await this.#nodes.query('SELECT outcome FROM @paxos_outcome($1, true)', [request.id], plan).catch(() => undefined);
-      throw rows?.[0][0] === 'not applied' ? error : new UnknownOutcome(request.id, error);
+      const isUnapplied = await this.#nodes.query('SELECT outcome FROM @paxos_outcome($1, true)', [request.id], plan).then(
+        ([[outcome]]) => outcome === 'not applied',
+        (refusal) => hasState(refusal, '25006'),
+      );
+      throw isUnapplied ? error : new UnknownOutcome(request.id, error);
     }
   }
 

@@ -61,6 +61,8 @@ class Stream {
 class Watch {
   /** When the last poll was sent, unless the watch has been interrupted since. */
   confirmed = -Infinity;
+  #wait = 0;
+  #hasSlot = false;
   #sent = -Infinity;
   #nodes;
   #prefixes;
@@ -92,11 +94,30 @@ class Watch {
 
   /** Yields each consistent point, even without events.  Only the first one has a deadline. */
   async *follow(isOnce = false) {
+    try {
+      yield* this.#alternate(isOnce);
+    } finally {
+      if (this.#hasSlot) this.#nodes.freeSlot();
+      this.#nodes.endWait(this.#wait);
+    }
+  }
+
+  /** Returns for how long the watch may wait on the server.  If it may, it keeps its slot, so that other calls cannot delay its next statement. */
+  async #takePlace() {
+    if ((this.#wait ||= this.#nodes.beginWait()) && !this.#hasSlot) {
+      await this.#nodes.takeSlot({ signal: this.#signal });
+      this.#hasSlot = true;
+    }
+    return this.#wait;
+  }
+
+  /** @param {boolean} isOnce */
+  async *#alternate(isOnce) {
     for (let deadline = now() + this.#nodes.timeout; !this.isOver; ) {
       // Polls and streams alternate.  A stream's rows may have waited in a buffer, so only a poll shows that the watch has caught up.
       const wasConfirmed = this.#isConfirmed;
-      const wait = wasConfirmed ? this.#nodes.beginWait() : 0;
       try {
+        const wait = wasConfirmed ? await this.#takePlace() : 0;
         for await (const changes of wait ? this.#stream(wait, deadline) : this.#poll(deadline)) {
           [this.#after, deadline] = [changes.revision, Infinity];
           yield changes;
@@ -107,8 +128,6 @@ class Watch {
         this.confirmed = -Infinity;
         if (hasState(error, '22023') && this.#after !== undefined) this.#after = undefined; // This cluster has not reached our revision.
         else if (!this.#mayResume && !this.isOver) throw error;
-      } finally {
-        this.#nodes.endWait(wait);
       }
       await this.#nodes.awaitPoll(this.#signal);
     }
@@ -141,7 +160,7 @@ class Watch {
       }
     };
     this.#mayResume = false;
-    await nodes.takeSlot({ deadline, signal });
+    if (!this.#hasSlot) await nodes.takeSlot({ deadline, signal });
     try {
       const [connection, { stream, first }] = await nodes.retry(begin, { deadline, signal, wait: nodes.nodeTimeout, avoid: this.#failedNode });
       signal?.addEventListener('abort', connection.interrupt);
@@ -159,7 +178,7 @@ class Watch {
         nodes.giveBack(connection);
       }
     } finally {
-      nodes.freeSlot();
+      if (!this.#hasSlot) nodes.freeSlot();
     }
   }
 }

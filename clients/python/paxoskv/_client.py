@@ -6,7 +6,7 @@ import json
 import math
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from operator import index
 from time import monotonic
 from typing import Any, Literal, NamedTuple, TypedDict
@@ -172,9 +172,10 @@ class AsyncClient:
             if not has_failed or not request.id:
                 raise
             # The statement may have failed after its write, which an error does not undo.
-            outcome = None
-            with suppress(psycopg.Error, Unavailable):
+            try:
                 (outcome,) = row_of(await nodes.query("SELECT outcome FROM @paxos_outcome($1, true)", request.id, deadline=deadline))
+            except (psycopg.Error, Unavailable) as refusal:
+                outcome = "not applied" if isinstance(refusal, errors.ReadOnlySqlTransaction) else None
             if outcome == "not applied":
                 raise
             raise UnknownOutcome(request.id) from error

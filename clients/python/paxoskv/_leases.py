@@ -281,12 +281,13 @@ class Keeper:
         # One lease can fail the call, as after a revoke, and must not cost the others theirs.
         leases = SystemRandom().sample(due, min((len(due) + 1) // 2 if self._is_refused else len(due), _RENEWED_MAX))
         self._is_refused = True
-        result = await connection.query("SELECT lease FROM @paxos_keep_alive_many($1) WHERE remaining IS NULL",
-                                        "{" + ",".join(lease._number for lease in leases) + "}")
+        # Unlike the lease's number, a token is refused once somebody has released its lock.
+        numbers = [str(lease.token or lease._number) for lease in leases]
+        result = await connection.query("SELECT lease FROM @paxos_keep_alive_many($1) WHERE remaining IS NULL", "{" + ",".join(numbers) + "}")
         self._is_refused = len(leases) < len(due)
         ended = {row_of(result, index)[0] for index in range(result.ntuples)}
-        for lease in leases:
-            if lease._number in ended:
+        for lease, number in zip(leases, numbers):
+            if number in ended:
                 lease._lose()
             elif lease.held:
                 lease._renewed = sent

@@ -145,31 +145,30 @@ class Nodes:
 
     async def renew(self, attempt: Callable[[Connection], Awaitable[None]], deadline: float, limit: float) -> None:
         """Like call(), but on the reserved connection.  Only one caller may do this at a time."""
-        with self._mutex:
-            reserve, self._reserve, self.needs_reserve = self._reserve, None, False
-            if reserve:
-                self._busy.add(reserve)
         try:
-            connection, _ = await self.retry(attempt, deadline, limit=limit, first=reserve)
+            connection, _ = await self.retry(attempt, deadline, renewal_limit=limit)
         finally:
             self.needs_reserve = True
         self.give_back(connection)
 
-    async def retry(self, attempt: Callable[[Connection], Awaitable[T]], deadline: float, *, wait: float = 0, limit: float = math.inf,
-                    passing: frozenset[str] = PASSING, first: Connection | None = None, avoid: int | None = None,
+    async def retry(self, attempt: Callable[[Connection], Awaitable[T]], deadline: float, *, wait: float = 0,
+                    renewal_limit: float | None = None, passing: frozenset[str] = PASSING, avoid: int | None = None,
                     stop: Flag = None) -> tuple[Connection, T]:
         """Tries one node after another.  The client follows only once this has succeeded, so it never moves to a dead node.
 
         The caller must have a slot, and give the connection back."""
-        node = start = first.node if first else (self._node + (self._node == avoid)) % len(self.urls)
+        node = start = (self._node + (self._node == avoid)) % len(self.urls)
+        limit = min(renewal_limit or math.inf, self.node_timeout)
         pause, failure, stop = 0.05, None, stop or self.closed
         while (begun := monotonic()) < deadline and not self.is_over and not stop.is_set():
-            connection = reused = first or self._borrow(node)
-            first = None
+            # A renewal does not wait long for a login, but takes its connection whenever it arrives.
+            connection = reused = (self._take_reserve() if renewal_limit else None) or self._borrow(node)
+            node = connection.node if connection else node
+            start = start if failure else node
             try:
                 if not connection:
-                    connection, begun = await self._await_login(node, deadline), monotonic()
-                connection.deadline = min(deadline, begun + min(limit, self.node_timeout) + wait)
+                    connection, begun = await self._await_login(node, min(deadline, begun + limit)), monotonic()
+                connection.deadline = min(deadline, begun + limit + wait)
                 result = await attempt(connection)
                 if self._node in (start, node):
                     self._node, self._silence = node, 0
@@ -190,8 +189,6 @@ class Nodes:
                 node = (node + (failure.sqlstate not in passing)) % len(self.urls)
                 await self.runtime.wait(stop, min(monotonic() + pause, deadline))
                 pause = min(2 * pause, 0.4)
-        if first:
-            self.give_back(first)
         reason = "the client is closed" if self.is_over else f"no node is available: {failure or 'all connections are in use'}"
         raise Unavailable(reason) from failure
 
@@ -271,9 +268,18 @@ class Nodes:
                 self._idle.remove(connection)
                 connection.close()
 
+    def _take_reserve(self) -> Connection | None:
+        """If there is none, the next connection that becomes free takes its place."""
+        with self._mutex:
+            reserve, self._reserve, self.needs_reserve = self._reserve, None, not self._reserve
+            if reserve:
+                self._busy.add(reserve)
+            return reserve
+
     async def _await_login(self, node: int, deadline: float) -> Connection:
         """A login outlasts its caller, or those with short deadlines would never get a connection.  So it has a slot of its own."""
-        begun = monotonic()
+        begun, done = monotonic(), self.runtime.make_flag()
+        outcomes: dict[str, Any] = {}  # The first of the two sides to enter one wins.
 
         def adopt(outcome: Connection | Exception) -> None:
             if isinstance(outcome, Connection):
@@ -281,47 +287,19 @@ class Nodes:
             else:
                 self._note_silence(node, begun)
 
-        self.slots.overdraw()
-        return await self._detach(lambda: self._log_in(node), deadline, adopt, lambda: self.slots.leave(None))
-
-    async def _log_in(self, node: int) -> Connection:
-        async def connect() -> Connection:
-            conninfo = make_conninfo(self.urls[node], connect_timeout=math.ceil(self.node_timeout))
-            return Connection(await self.runtime.finish(self._connect(conninfo)), node, self.runtime, self.pid)
-
-        # Neither a name lookup nor the caller's function has to keep our deadline.
-        deadline = monotonic() + self.node_timeout
-        connection = await self._detach(connect, deadline, lambda late: late.close() if isinstance(late, Connection) else None)
-        with self._mutex:
-            self._busy.add(connection)
-        connection.deadline = deadline
-        try:
-            await connection.set_up()
-        except BaseException:
-            self.give_back(connection, is_broken=True)
-            raise
-        if node == self._node:
-            self._silence = 0
-        return connection
-
-    async def _detach(self, job: Callable[[], Awaitable[Connection]], deadline: float, adopt: Callable[[Connection | Exception], None],
-                      finish: Callable[[], None] = lambda: None) -> Connection:
-        """Waits for a job that runs in the background.  If the wait ends first, adopt() gets the job's outcome."""
-        done = self.runtime.make_flag()
-        outcomes: dict[str, Any] = {}  # The first of the two sides to enter one wins.
-
-        async def work() -> None:
+        async def log_in() -> None:
             try:
-                outcome: Connection | Exception = await job()
+                outcome: Connection | Exception = await self._log_in(node)
             except Exception as error:  # noqa: BLE001
                 outcome = error
             if outcomes.setdefault("first", outcome) is not outcome:
                 adopt(outcome)
-            finish()
+            self.slots.leave(None)
             done.set()
 
+        self.slots.overdraw()
         try:
-            self.runtime.spawn(work())
+            self.runtime.spawn(log_in())
             await self.runtime.wait(done, deadline)
         except BaseException:
             if unwanted := outcomes.setdefault("first", None):
@@ -329,4 +307,19 @@ class Nodes:
             raise
         if not isinstance(connection := outcomes.setdefault("first", Silence()), Connection):
             raise connection
+        return connection
+
+    async def _log_in(self, node: int) -> Connection:
+        conninfo = make_conninfo(self.urls[node], connect_timeout=math.ceil(self.node_timeout))
+        connection = Connection(await self.runtime.finish(self._connect(conninfo)), node, self.runtime, self.pid)
+        with self._mutex:
+            self._busy.add(connection)
+        connection.deadline = monotonic() + self.node_timeout
+        try:
+            await connection.set_up()
+        except BaseException:
+            self.give_back(connection, is_broken=True)
+            raise
+        if node == self._node:
+            self._silence = 0
         return connection

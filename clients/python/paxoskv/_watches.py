@@ -43,19 +43,39 @@ class Watch:
         self.stopped = nodes.runtime.make_flag()
         self.confirmed = -math.inf  # when the last poll was sent, unless the watch has been interrupted since
         self._sent = -math.inf
+        self._has_place = False
+        self._ticket: Flag = None
         self._prefixes, self._partition = "{" + ",".join(f'"{prefix}"' for prefix in quoted) + "}", checked(partition)
         self._connection: Connection | None = None
         self._failed_node: int | None = None
 
     async def follow(self, once: bool = False) -> AsyncGenerator[Changes, None]:
         """Yields each consistent point, even without events.  Only the first one has a deadline."""
+        try:
+            async with aclosing(self._alternate(once)) as answers:
+                async for changes in answers:
+                    yield changes
+        finally:
+            if self._has_place:
+                self.nodes.slots.leave(self._ticket)
+                self.nodes.end_wait()
+
+    async def _take_place(self) -> bool:
+        """A watch that may wait on the server keeps its slot, so that other calls cannot delay its next statement."""
+        if not self._has_place and self.nodes.begin_wait():
+            self._has_place, self._ticket = True, self.nodes.slots.join()
+            if self._ticket:
+                await self.nodes.runtime.wait(self._ticket, math.inf)
+        return self._has_place
+
+    async def _alternate(self, once: bool) -> AsyncGenerator[Changes, None]:
         nodes, deadline = self.nodes, monotonic() + self.nodes.timeout
         while not self.stopped.is_set() and not nodes.closed.is_set():
             if nodes.pid != os.getpid():
                 raise Unavailable("the watch belongs to the parent process")
             # Polls and streams alternate.  A stream's rows may have waited in a buffer, so only a poll shows that the watch has caught up.
             was_confirmed = self._is_confirmed()
-            may_wait = was_confirmed and nodes.begin_wait()
+            may_wait = was_confirmed and await self._take_place()
             try:
                 async with aclosing(self._stream(nodes.node_timeout, deadline) if may_wait else self._poll(deadline)) as answers:
                     async for changes in answers:
@@ -71,9 +91,6 @@ class Watch:
                     self.after = None  # This cluster has not reached our revision.
                 elif not is_of_node(error) and error.sqlstate not in PASSING:
                     raise
-            finally:
-                if may_wait:
-                    nodes.end_wait()
             await nodes.await_poll(self.stopped)
 
     def stop(self) -> None:
@@ -104,7 +121,8 @@ class Watch:
             connection.begin_stream(_WATCH, after, self._prefixes, interval(wait), self._partition)
             return await connection.next_row()
 
-        nodes, ticket = self.nodes, self.nodes.slots.join()
+        nodes, needs_slot = self.nodes, not self._has_place
+        ticket = nodes.slots.join() if needs_slot else None
         try:
             if ticket:
                 await nodes.runtime.wait(ticket, deadline)
@@ -131,7 +149,8 @@ class Watch:
                 self._connection = None
                 nodes.give_back(connection, is_broken=self.stopped.is_set())
         finally:
-            nodes.slots.leave(ticket)
+            if needs_slot:
+                nodes.slots.leave(ticket)
 
 
 class AsyncCache:

@@ -534,7 +534,8 @@ sub frozen_node
 	my @caches = start('stray', 'cache', 'place/', [ url($frozen), url(1, 'test', $stranger) ]);
 	my @services = start('service', 'register', 'service/<L>', urls_from($frozen), ttl => 10);
 	my @watchers = start('watcher', 'status', 'place/here', [ url($frozen) ]);
-	await(qr/^granted/, @stranded, @movers, @services);
+	my @severed = start('severed', 'elect', 'three/<L>', [ map { url($_, 'severed') } $frozen, others($frozen) ], ttl => 10, node_timeout => 20);
+	await(qr/^granted/, @stranded, @movers, @services, @severed);
 	await(qr/^current 1$/, @watchers);
 	each_is([ await(qr/./, @caches) ], 'keys place/here=1', 'a cache is complete when it is ready');
 	$stranger->start(1);
@@ -544,6 +545,7 @@ sub frozen_node
 	is(join(' ', @{ values_of('leader/one') }), "@stranded", '... and has published its name');
 	is(scalar said(@heirs), 0, '... and the other candidates wait');
 
+	$cluster->query($frozen, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'severed'");
 	$cluster->pause($frozen);
 	my $paused_at = time;
 	await(qr/^granted/, @heirs);
@@ -553,12 +555,15 @@ sub frozen_node
 	each_is([ await(qr/there|^error/, @caches) ], 'keys place/there=1', 'a cache starts over in a cluster that has not reached its revision');
 	sleep 0.1 while time < $paused_at + 11;
 	each_is([ last_said(@movers) ], qr/^granted/, 'a leader renews its lock through another node');
+	each_is([ last_said(@severed) ], qr/^granted/, '... even if it first tries to log in at the silent one');
 	is(join(' ', @{ values_of('leader/two', $head) }), "@movers", '... and keeps its key');
 	is(join(' ', @{ values_of('service', $head) }), "@services", 'so does the holder of a lease');
 	each_is([ await(qr/^stale/, @watchers) ], 'stale 1', 'a cache whose only node is silent says so, and keeps its copy');
 
 	$cluster->query($head, "SELECT paxos_end_lease(token) FROM paxoskv.locks WHERE name LIKE 'two/%'");
 	each_is([ finish(@movers) ], qr/^lost/, '... and is told if its lease is ended');
+	$cluster->query($head, "SELECT paxos_lease_unlock(name, token) FROM paxoskv.locks WHERE name LIKE 'three/%'");
+	each_is([ finish(@severed) ], qr/^lost/, '... or its lock is released');
 	kill_program(@runs{ @stranded, @heirs, @caches, @services });
 	$cluster->put($head, 'place/here', 2);
 	$cluster->resume($frozen);
