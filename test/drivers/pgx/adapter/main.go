@@ -207,6 +207,16 @@ func ports() {
 	say("done")
 }
 
+type observedContext struct {
+	context.Context
+	observe func()
+}
+
+func (c observedContext) Err() error {
+	c.observe()
+	return c.Context.Err()
+}
+
 func crowd() {
 	var leases, locks []*paxoskv.Lease
 	var caches []*paxoskv.Cache
@@ -219,11 +229,14 @@ func crowd() {
 		caches = append(caches, must(client.Cache(ctx, "default", subject+"/")))
 	}
 	for number := range 150 {
+		// Goroutines could overtake each other.  Lock first looks at its context once it has its place in the client's queue.
+		queued := make(chan struct{})
+		ctx := observedContext{ctx, sync.OnceFunc(func() { close(queued) })}
 		waiters.Go(func() {
 			defer must(client.Lock(ctx, fmt.Sprint(subject, "/", max(number-139, 0)), ttl)).Release()
 			say("turn", max(number-139, 0), number)
 		})
-		time.Sleep(10 * time.Millisecond)
+		<-queued
 	}
 	for !isStopped() {
 	}
