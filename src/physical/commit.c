@@ -37,6 +37,7 @@
 #include "physical/replay.h"
 #include "physical/runaways.h"
 #include "physical/senders.h"
+#include "physical/subscriptions.h"
 #include "libs/command/conversation.h"
 #include "physical/session/effects.h"
 #include "physical/session/session.h"
@@ -293,6 +294,8 @@ void physical_begin_commit(XactEvent event)
 			set_synchronous_commit("local");
 		return;
 	}
+	if (subscription_defers_wait())
+		return;
 	if (event == XACT_EVENT_PRE_COMMIT)
 	{
 		session_announce_commit();

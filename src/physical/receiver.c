@@ -33,6 +33,7 @@
 #include "physical/senders.h"
 #include "physical/slots.h"
 #include "physical/stored_wal.h"
+#include "physical/subscriptions.h"
 #include "physical/timelines.h"
 #include "physical/term/term.h"
 #include "store/client/replies.h"
@@ -600,6 +601,7 @@ void receiver_install(void)
 	functions = *WalReceiverFunctions;
 	next_connect = functions.walrcv_connect;
 	functions.walrcv_connect = connect_to_primary;
+	subscriptions_install(&functions);
 	WalReceiverFunctions = &functions;
 }
 
