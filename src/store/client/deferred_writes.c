@@ -30,7 +30,16 @@ typedef struct SeenKey
 	bool written;  /* by this transaction: it has no revision yet */
 	bool is_blind; /* it was overwritten without being read, so its create revision is yet to be looked up */
 	uint32 last_write; /* if written: the index of that operation */
+	uint64 rollbacks;  /* if not written: the entry is void after the next rollback to a savepoint */
 } SeenKey;
+
+/* What a rollback to a savepoint needs to know about an operation. */
+typedef struct Undo
+{
+	SubTransactionId subtransaction;
+	bool was_seen; /* the operation is a write, and has replaced "before" */
+	SeenKey before;
+} Undo;
 
 /* A check that already waits for COMMIT.  With PRECONDITION_NONE, a key that paxos_lease_put() has written immediately. */
 typedef struct CheckedKey
@@ -44,11 +53,13 @@ typedef struct CheckedKey
 static struct
 {
 	struct operation *operations;
-	SubTransactionId *subtransactions; /* of each */
+	Undo *undo; /* of each */
 	uint32 n;
 	uint32 room;
-	uint64 bytes;  /* of their keys and values */
-	HTAB *seen;    /* NULL: it must be rebuilt */
+	uint64 bytes; /* of their keys and values */
+	HTAB *seen;   /* NULL: it must be rebuilt */
+	bool is_rebuilding;
+	uint64 rollbacks;
 	HTAB *checked; /* of CheckedKey, or NULL; unlike "seen", it survives a rollback to a savepoint */
 	SubTransactionId first_call; /* of the earliest call that is not rolled back, if any */
 	bool has_deleted_checked;    /* the transaction itself has deleted a key that it has to check */
@@ -152,8 +163,9 @@ static SeenKey *find_seen(const struct operation *operation, bool *found)
 	struct state_hash name = name_of(operation);
 	SeenKey *seen = hash_search(joined.seen, &name, HASH_ENTER, found);
 
+	*found = *found && (seen->written || seen->rollbacks == joined.rollbacks);
 	if (!*found)
-		memset((char *) seen + sizeof(name), 0, sizeof(*seen) - sizeof(name));
+		*seen = (SeenKey){.name = name, .rollbacks = joined.rollbacks};
 	return seen;
 }
 
@@ -165,6 +177,8 @@ static void see_write(uint32 index)
 	struct operation_result result;
 
 	Assert(!operation_can_fail(&joined.operations[index]));
+	joined.undo[index].was_seen = true;
+	joined.undo[index].before = *seen;
 	/* After a rollback to a savepoint, the TTL that the write keeps has to be read again. */
 	if (!found && joined.operations[index].keeps_ttl)
 		read_row(seen, &joined.operations[index]);
@@ -192,9 +206,11 @@ static void see_anew(void)
 		.keysize = sizeof(struct state_hash), .entrysize = sizeof(SeenKey), .hcxt = TopTransactionContext};
 
 	joined.seen = hash_create("keys of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	joined.is_rebuilding = true;
 	for (uint32 i = 0; i < joined.n; i++)
 		if (operation_type(&joined.operations[i])->writes)
 			see_write(i);
+	joined.is_rebuilding = false;
 }
 
 static SeenKey *find_written(const struct operation *operation)
@@ -284,12 +300,11 @@ static void wait_for_commit(const struct operation *operation)
 		joined.operations = joined.room == 0
 								? MemoryContextAlloc(memory, room * sizeof(struct operation))
 								: repalloc_huge(joined.operations, room * sizeof(struct operation));
-		joined.subtransactions = joined.room == 0
-									 ? MemoryContextAlloc(memory, room * sizeof(SubTransactionId))
-									 : repalloc_huge(joined.subtransactions, room * sizeof(SubTransactionId));
+		joined.undo = joined.room == 0 ? MemoryContextAlloc(memory, room * sizeof(Undo))
+									   : repalloc_huge(joined.undo, room * sizeof(Undo));
 		joined.room = room;
 	}
-	joined.subtransactions[joined.n] = GetCurrentSubTransactionId();
+	joined.undo[joined.n] = (Undo){.subtransaction = GetCurrentSubTransactionId()};
 	waiting = &joined.operations[joined.n++];
 	*waiting = *operation;
 	joined.bytes += bytes_of(operation);
@@ -398,7 +413,7 @@ void deferred_writes_supersede(const struct operation *put, const List *checks, 
 			joined.bytes -= bytes_of(&joined.operations[i]);
 			continue;
 		}
-		joined.subtransactions[kept] = joined.subtransactions[i];
+		joined.undo[kept] = joined.undo[i];
 		joined.operations[kept++] = joined.operations[i];
 	}
 	joined.n = kept;
@@ -533,13 +548,21 @@ void deferred_writes_subxact_event(SubXactEvent event, SubTransactionId id)
 		return;
 	if (joined.first_call >= id)
 		joined.first_call = InvalidSubTransactionId;
-	while (kept > 0 && joined.subtransactions[kept - 1] >= id)
-		kept--;
+	if (joined.is_rebuilding)
+		discard(&joined.seen);
+	joined.rollbacks++;
+	while (kept > 0 && joined.undo[kept - 1].subtransaction >= id)
+	{
+		Undo *undo = &joined.undo[--kept];
+
+		if (undo->was_seen && joined.seen != NULL)
+			*(SeenKey *) hash_search(joined.seen, &undo->before.name, HASH_FIND, NULL) = undo->before;
+		undo->was_seen = false;
+	}
 	for (uint32 i = kept; i < joined.n; i++)
 		if (operation_type(&joined.operations[i])->writes)
 			joined.bytes -= bytes_of(&joined.operations[i]);
 		else
 			joined.operations[kept++] = joined.operations[i];
 	joined.n = kept;
-	discard(&joined.seen);
 }
