@@ -341,16 +341,36 @@ static void find_sorted_rows(StoreRows *open, ApplyRow **rows, int n)
 	}
 }
 
+/* The disk then reads the pages of all rows at once, instead of one after the other.  Returns false if the row is absent. */
+static bool prefetch_row(StoreRows *open, ApplyRow *row)
+{
+	LookupKey key = {row->partition, row->partition_length, row->key, row->key_length, row->place};
+
+	if (row->is_imported || deleted_has(row))
+		return true;
+	if (!lookup_prefetch(&open->lookup, &key))
+		return false;
+	row->place = key.guess;
+	return true;
+}
+
 void store_read_rows(StoreRows *open, ApplyRow **rows, int n)
 {
+	ApplyRow **wanted = palloc(n * sizeof(*wanted));
+	int n_wanted = 0;
+
 	/* All places first: the processor waits for many cache misses at once then. */
 	for (int i = 0; i < n; i++)
 		rows[i]->place = tid_cache_find(rows[i]->key_hash);
-	for (int i = 0, n_sorted; i < n; i += n_sorted)
+	for (int i = 0; i < n; i++)
+		if (n == 1 || prefetch_row(open, rows[i]))
+			wanted[n_wanted++] = rows[i];
+	for (int i = 0, n_sorted; i < n_wanted; i += n_sorted)
 	{
-		n_sorted = count_sorted_imports(rows + i, n - i);
-		find_sorted_rows(open, rows + i, n_sorted);
+		n_sorted = count_sorted_imports(wanted + i, n_wanted - i);
+		find_sorted_rows(open, wanted + i, n_sorted);
 	}
+	pfree(wanted);
 	lookup_release(&open->lookup);
 }
 

@@ -63,17 +63,29 @@ static bool column_is(TupleTableSlot *slot, int number, const char *bytes, uint3
 		   memcmp(VARDATA_ANY(value), bytes, length) == 0;
 }
 
+/* An index entry points to the start of a HOT chain. */
+static bool fetch_from_chain(Lookup *lookup, ItemPointerData root)
+{
+	bool has_more = false;
+
+	return lookup->index != NULL &&
+		   table_index_fetch_tuple(lookup->scan->xs_heapfetch, &root, GetActiveSnapshot(), lookup->found,
+								   &has_more, NULL);
+}
+
 static bool find_at_guess(Lookup *lookup, const LookupKey *key)
 {
 	ItemPointerData place = key->guess;
 
 	return lookup_has_place(lookup->table, &place) &&
-		   table_tuple_fetch_row_version(lookup->table, &place, GetActiveSnapshot(), lookup->found) &&
+		   (table_tuple_fetch_row_version(lookup->table, &place, GetActiveSnapshot(), lookup->found) ||
+			fetch_from_chain(lookup, place)) &&
 		   column_is(lookup->found, KV_KEY, key->key, key->key_length) &&
 		   column_is(lookup->found, KV_PARTITION, key->partition, key->partition_length);
 }
 
-static bool find_by_index(Lookup *lookup, const LookupKey *key)
+/* Without "reads_row", this stops at the key's first index entry, whose row may be dead. */
+static bool search_index(Lookup *lookup, const LookupKey *key, bool reads_row)
 {
 	ScanKeyData conditions[2];
 	bool found;
@@ -88,7 +100,8 @@ static bool find_by_index(Lookup *lookup, const LookupKey *key)
 						 key->partition_length);
 	store_text_condition(&conditions[1], 2, BTEqualStrategyNumber, F_TEXTEQ, key->key, key->key_length);
 	index_rescan(lookup->scan, conditions, lengthof(conditions), NULL, 0);
-	found = index_getnext_slot(lookup->scan, ForwardScanDirection, lookup->found);
+	found = reads_row ? index_getnext_slot(lookup->scan, ForwardScanDirection, lookup->found)
+					  : index_getnext_tid(lookup->scan, ForwardScanDirection) != NULL;
 	pfree(DatumGetPointer(conditions[0].sk_argument));
 	pfree(DatumGetPointer(conditions[1].sk_argument));
 	return found;
@@ -96,7 +109,21 @@ static bool find_by_index(Lookup *lookup, const LookupKey *key)
 
 bool lookup_row(Lookup *lookup, const LookupKey *key)
 {
-	return find_at_guess(lookup, key) || find_by_index(lookup, key);
+	return find_at_guess(lookup, key) || search_index(lookup, key, true);
+}
+
+bool lookup_prefetch(Lookup *lookup, LookupKey *key)
+{
+	if (!lookup_has_place(lookup->table, &key->guess))
+	{
+		if (!search_index(lookup, key, false))
+			return false;
+		key->guess = lookup->scan->xs_heaptid;
+	}
+	if (ItemPointerGetBlockNumber(&key->guess) != lookup->prefetched)
+		(void) PrefetchBuffer(lookup->table, MAIN_FORKNUM,
+							  lookup->prefetched = ItemPointerGetBlockNumber(&key->guess));
+	return true;
 }
 
 char *lookup_text(const char *partition, const char *key, uint64 *revision)
@@ -111,7 +138,7 @@ char *lookup_text(const char *partition, const char *key, uint64 *revision)
 	bool is_null;
 
 	*revision = 0;
-	if (find_by_index(&lookup, &wanted))
+	if (search_index(&lookup, &wanted, true))
 	{
 		Datum datum = slot_getattr(lookup.found, KV_VALUE, &is_null);
 

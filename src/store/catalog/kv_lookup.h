@@ -24,6 +24,7 @@ typedef struct Lookup
 	TupleTableSlot *found;
 	Relation index; /* NULL: no row had to be searched yet */
 	IndexScanDesc scan;
+	BlockNumber prefetched;
 } Lookup;
 
 /* Whether that is a place on one of the table's pages, as they are while the caller has it open. */
@@ -33,6 +34,8 @@ extern bool lookup_has_place(Relation table, ItemPointer place);
 extern Lookup lookup_begin(Relation table);
 /* True: the row is in "found" until the next call. */
 extern bool lookup_row(Lookup *lookup, const LookupKey *key);
+/* Gives the key a guess if it has none, and starts to read that page.  Returns false if the key certainly has no row. */
+extern bool lookup_prefetch(Lookup *lookup, LookupKey *key);
 /* Unpins the last row's page, so that it can be pruned. */
 extern void lookup_release(Lookup *lookup);
 extern void lookup_end(Lookup *lookup);

@@ -3,6 +3,8 @@
  */
 #include "postgres.h"
 
+#include <malloc.h>
+
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
@@ -23,6 +25,8 @@
 #include "store/shared/injection.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
+
+#define REUSED_MEMORY_BYTES (16 * 1024 * 1024)
 
 WorkerKind worker_kind = WORKER_OTHER;
 
@@ -305,6 +309,9 @@ void worker_start(void (*before_connecting)(Datum argument))
 		pqsignal(SIGHUP, SignalHandlerForConfigReload);
 		ProcessConfigFile(PGC_SIGHUP);
 	}
+	/* Otherwise the memory for each copy of a large value would come from the kernel again, page by page. */
+	(void) mallopt(M_MMAP_THRESHOLD, REUSED_MEMORY_BYTES / 2);
+	(void) mallopt(M_TRIM_THRESHOLD, REUSED_MEMORY_BYTES);
 	BackgroundWorkerUnblockSignals();
 	if (before_connecting != NULL)
 		before_connecting(MyBgworkerEntry->bgw_main_arg);
