@@ -243,11 +243,9 @@ static bool is_users_partition(const char *partition, uint32 length)
 	return length < strlen(OWN_PARTITIONS) || memcmp(partition, OWN_PARTITIONS, strlen(OWN_PARTITIONS)) != 0;
 }
 
-/* With shards, a statement's other gets may go elsewhere, and be later. */
 static bool may_share_index(ReadLevel level, MemoryContext call_site)
 {
-	return query_run != NULL && query_run->memory == call_site && level == READ_LINEARIZABLE &&
-		   paxos_shared != NULL && pg_atomic_read_u32(&paxos_shared->shards.use) == SHARDS_ABSENT;
+	return query_run != NULL && query_run->memory == call_site && level == READ_LINEARIZABLE;
 }
 
 void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key, MemoryContext call_site)
