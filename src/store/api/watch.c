@@ -276,7 +276,7 @@ static bool recall_rows(WatchAnswer *answer)
 	recall.sort = tuplesort_begin_heap(watch->result->setDesc, lengthof(columns), columns, operators,
 									   collations, nulls_first, work_mem, NULL, TUPLESORT_NONE);
 	for (int i = 0; i < watch->keys.n_prefixes; i++)
-		history_walk(&watch->ranges[i], sort_change, &recall);
+		history_walk(&watch->ranges[i], recall.after, HISTORY_END, sort_change, &recall);
 	tuplesort_performsort(recall.sort);
 	while (!recall.has_gap && tuplesort_gettupleslot(recall.sort, true, false, recall.slot, NULL) &&
 		   watch_answer_recall(answer, row_of_slot(recall.slot)))

@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
@@ -29,6 +30,7 @@ struct HistoryDates
 	DatedRevision *items; /* by revision */
 	int64 n;
 	int64 capacity;
+	int64 n_sorted;
 	const KeptHistory *kept;
 	bool is_one_key;
 	TimestampTz now;
@@ -51,10 +53,10 @@ static int compare_revisions(const void *left, const void *right)
 /* All keys of a command have the same revision, so this often frees most of the array. */
 static void sort_and_merge(HistoryDates *dates)
 {
-	int64 n = 0;
+	int64 n = dates->n_sorted;
 
-	qsort(dates->items, dates->n, sizeof(DatedRevision), compare_revisions);
-	for (int64 i = 0; i < dates->n; i++)
+	qsort(dates->items + n, dates->n - n, sizeof(DatedRevision), compare_revisions);
+	for (int64 i = n; i < dates->n; i++)
 		if (n == 0 || dates->items[i].revision != dates->items[n - 1].revision)
 			dates->items[n++] = dates->items[i];
 		else
@@ -72,6 +74,8 @@ static void add_change(const KeyChange *change, void *argument)
 {
 	HistoryDates *dates = argument;
 
+	if (dates->n_sorted > 0 && change->revision <= dates->items[dates->n_sorted - 1].revision)
+		return;
 	if (is_settled(dates, change))
 	{
 		dates->last_settled = Max(dates->last_settled, change->revision);
@@ -86,6 +90,66 @@ static void add_change(const KeyChange *change, void *argument)
 		dates->items = repalloc_huge(dates->items, dates->capacity * sizeof(DatedRevision));
 	}
 	dates->items[dates->n++] = (DatedRevision){change->revision, change->changed_at_us - EPOCH_US, -1};
+}
+
+/*
+ * The stored dates of the keys that this session has read last.  Those after the floor never change, and reading them takes a walk over all
+ * versions.
+ */
+static struct
+{
+	char *subject;
+	DatedRevision *items;
+	int64 n;
+} known;
+
+/* Appends the known dates after the revision.  Returns the last revision that needs no walk. */
+static uint64 add_known(HistoryDates *dates, uint64 after)
+{
+	int64 first = 0;
+
+	while (first < known.n && known.items[first].revision <= after)
+		first++;
+	dates->capacity += known.n - first;
+	dates->items = repalloc_huge(dates->items, dates->capacity * sizeof(DatedRevision));
+	memcpy(dates->items + dates->n, known.items + first, (known.n - first) * sizeof(DatedRevision));
+	dates->n_sorted = dates->n += known.n - first;
+	return first < known.n ? known.items[known.n - 1].revision : after;
+}
+
+static void remember(const HistoryDates *dates, const char *subject)
+{
+	static MemoryContext memory = NULL;
+
+	if (memory == NULL)
+		memory = AllocSetContextCreate(TopMemoryContext, "paxoskv history dates", ALLOCSET_SMALL_SIZES);
+	known.subject = NULL;
+	MemoryContextReset(memory);
+	known.n = dates->n;
+	known.items = memcpy(MemoryContextAllocHuge(memory, known.n * sizeof(DatedRevision)), dates->items,
+						 known.n * sizeof(DatedRevision));
+	known.subject = MemoryContextStrdup(memory, subject);
+}
+
+/* A history that begins anew has another floor row, and apply starts again if the node's data is replaced.  A move brings older changes. */
+static void read_stored_dates(HistoryDates *dates, const KeyRange *keys, bool has_shards)
+{
+	KeyRange records = history_records_range(keys);
+	uint64 floor = Max(dates->kept->floor, dates->kept->create_revision);
+	const char *subject = psprintf(UINT64_FORMAT " " INT64_FORMAT " %u %s%s", dates->kept->create_revision,
+								   dates->start.date, records.start_length, records.start, records.end);
+	uint64 from = 0;
+
+	if (!has_shards && known.subject != NULL && strcmp(known.subject, subject) == 0)
+	{
+		history_walk(keys, 0, floor, add_change, dates);
+		sort_and_merge(dates);
+		from = add_known(dates, floor);
+	}
+	history_walk(keys, from, HISTORY_END, add_change, dates);
+	sort_and_merge(dates);
+	if (!has_shards)
+		remember(dates, subject);
 }
 
 /* No change lies in the future, nor before a floor that was written earlier, unless that floor lies in the future itself. */
@@ -149,7 +213,7 @@ static int64 find_trusted(HistoryDates *dates)
 
 	for (int64 i = 0; i < dates->n; i++)
 	{
-		int64 low = 0;
+		int64 low = longest > 0 && dates->items[ends[longest - 1]].date <= dates->items[i].date ? longest : 0;
 
 		if (!is_plausible(dates, &dates->items[i]))
 			continue;
@@ -185,7 +249,7 @@ static TimestampTz find_earliest(HistoryDates *dates)
 }
 
 HistoryDates *history_dates_read(const KeptHistory *kept, const KeyRange *keys, bool is_one_key,
-								 Witness start)
+								 Witness start, bool has_shards)
 {
 	HistoryDates *dates = palloc(sizeof(*dates));
 	/* A change from the future is dated before now(), so that a read as of now() has it. */
@@ -201,8 +265,7 @@ HistoryDates *history_dates_read(const KeptHistory *kept, const KeyRange *keys, 
 							.now = GetCurrentTimestamp(),
 							.floor_date = kept->floor_date_us - EPOCH_US};
 	first = dates->floor_date <= dates->now ? dates->floor_date : DT_NOBEGIN;
-	history_walk(keys, add_change, dates);
-	sort_and_merge(dates);
+	read_stored_dates(dates, keys, has_shards);
 	trusted = find_trusted(dates);
 	for (int64 i = dates->n - 1; i >= 0; i--)
 		if (i == trusted)

@@ -259,6 +259,9 @@ typedef struct Walk
 	Record *next; /* NULL after the last one */
 	void (*visit)(const KeyChange *change, void *argument);
 	void *argument;
+	const KeyRange *keys;
+	uint64 from;
+	uint64 through;
 } Walk;
 
 /* The buffer of the previous record stays valid. */
@@ -299,12 +302,27 @@ static bool is_next_of_key(const Walk *walk, const char *key, uint32 key_length)
 		   compare_bytes(walk->next->change.key, walk->next->change.key_length, key, key_length) == 0;
 }
 
+/* Passes the key's records through that revision. */
+static void skip_records(Walk *walk, const char *key, uint32 key_length, uint64 revision)
+{
+	StringInfo name;
+
+	if (!is_next_of_key(walk, key, key_length) || walk->next->change.revision > revision)
+		return;
+	name = record_name(walk->keys->partition, walk->keys->partition_length, key, key_length, revision + 1);
+	kv_scan_seek(&walk->records, name->data, (uint32) name->len);
+	pfree(name->data);
+	pfree(name);
+	read_next_record(walk);
+}
+
 /* "current" is the key's row.  The key is copied, because it may lie in a record's buffer. */
 static void walk_key(Walk *walk, const char *borrowed_key, uint32 key_length, struct key_state current)
 {
 	char *key = pnstrdup(borrowed_key, key_length);
 	KeyChange change = {.key = key, .key_length = key_length};
 
+	skip_records(walk, key, key_length, walk->from);
 	for (;;)
 	{
 		bool has_next = is_next_of_key(walk, key, key_length);
@@ -319,11 +337,12 @@ static void walk_key(Walk *walk, const char *borrowed_key, uint32 key_length, st
 		/* A command can create a key and delete it again. */
 		if (change.before.exists || change.after.exists)
 			walk->visit(&change, walk->argument);
-		if (!has_next)
+		if (!has_next || change.until > walk->through)
 			break;
 		change = walk->next->change;
 		read_next_record(walk);
 	}
+	skip_records(walk, key, key_length, HISTORY_END);
 	pfree(key);
 }
 
@@ -339,10 +358,10 @@ static void begin_walk(Walk *walk, const KeyRange *keys, const KeyRange *records
 	read_next_record(walk);
 }
 
-void history_walk(const KeyRange *keys, void (*visit)(const KeyChange *change, void *argument),
-				  void *argument)
+void history_walk(const KeyRange *keys, uint64 from, uint64 through,
+				  void (*visit)(const KeyChange *change, void *argument), void *argument)
 {
-	Walk walk = {.visit = visit, .argument = argument};
+	Walk walk = {.visit = visit, .argument = argument, .keys = keys, .from = from, .through = through};
 	KeyRange records = history_records_range(keys);
 	KvScan rows;
 	bool has_row;

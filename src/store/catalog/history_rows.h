@@ -93,9 +93,14 @@ typedef struct KeyChange
 extern struct operation history_put_of_change(const char *partition, uint32 partition_length,
 											  const KeyChange *change);
 
-/* Passes on the changes of the keys in the active snapshot, ordered by key and then by revision.  Each is valid only during its call. */
-extern void history_walk(const KeyRange *keys, void (*visit)(const KeyChange *change, void *argument),
-						 void *argument);
+#define HISTORY_END ((uint64) PG_INT64_MAX)
+
+/*
+ * Passes on the changes of the keys in the active snapshot, ordered by key and then by revision.  Each is valid only during its call.  A key's
+ * first is its version at revision "from", as an unrecorded change, and none follows that is later than "through".
+ */
+extern void history_walk(const KeyRange *keys, uint64 from, uint64 through,
+						 void (*visit)(const KeyChange *change, void *argument), void *argument);
 /*
  * Returns what the first change of one key after the revision has replaced, or else the key's row, in the active snapshot.  That is the
  * version at the revision if the history reaches back so far, as it does if *has_earlier is set.  That pointer may be NULL.

@@ -5,6 +5,7 @@
 
 #include "access/detoast.h"
 #include "access/htup_details.h"
+#include "access/relscan.h"
 #include "access/table.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
@@ -44,7 +45,7 @@ KeyRange key_range_of_key(const char *partition, uint32 partition_length, const 
 
 void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)
 {
-	ScanKeyData keys[3];
+	ScanKey keys = scan->conditions;
 	int n = 0;
 
 	scan->table = store_open_table("kv");
@@ -58,6 +59,15 @@ void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)
 		store_text_condition(&keys[n++], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT, range->end,
 							 range->end_length);
 	scan->scan = systable_beginscan_ordered(scan->table, scan->index, snapshot, n, keys);
+}
+
+void kv_scan_seek(KvScan *scan, const char *start, uint32 start_length)
+{
+	Datum *bound = &scan->conditions[1].sk_argument;
+
+	pfree(DatumGetPointer(*bound));
+	*bound = PointerGetDatum(cstring_to_text_with_len(start, (int) start_length));
+	index_rescan(scan->scan->iscan, scan->conditions, scan->scan->iscan->numberOfKeys, NULL, 0);
 }
 
 uint32 kv_text_length(Datum value)

@@ -26,6 +26,7 @@ typedef struct KvScan
 	Relation table;
 	Relation index;
 	SysScanDesc scan;
+	ScanKeyData conditions[3];
 	MemoryContext row_memory;
 	/* The current row, valid until the next call. */
 	ItemPointerData place;
@@ -37,6 +38,8 @@ typedef struct KvScan
 
 /* Without a snapshot, the scan sees the latest state, including this transaction's earlier commands.  It works in parallel mode. */
 extern void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot);
+/* Continues at that key, instead of the range's start. */
+extern void kv_scan_seek(KvScan *scan, const char *start, uint32 start_length);
 extern bool kv_scan_next(KvScan *scan);
 /* Returns the current row's value, which is fetched only on request because it can be large. */
 extern const char *kv_scan_value(KvScan *scan);
