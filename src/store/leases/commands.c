@@ -8,6 +8,7 @@
 #include "access/table.h"
 #include "miscadmin.h"
 #include "utils/fmgroids.h"
+#include "utils/hsearch.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -356,8 +357,8 @@ void lease_change_renew_node(LeaseChange *change)
 	lease_change_set_value(lease_change_add(change, OPERATION_PUT, key), value, (uint32) strlen(value));
 }
 
-/* Reads which key a row attaches to its lease.  Returns false if the key has been written or deleted since. */
-static bool read_attachment(const LeaseRow *row, TextArgument *partition, TextArgument *key)
+/* Reads which key a row attaches to its lease. */
+static bool parse_attachment(const LeaseRow *row, TextArgument *partition, TextArgument *key)
 {
 	uint64 length;
 	uint32 at = lease_read_number(row->value, row->value_length, &length) + 1;
@@ -366,8 +367,15 @@ static bool read_attachment(const LeaseRow *row, TextArgument *partition, TextAr
 		return false;
 	*partition = (TextArgument){row->value + at, (uint32) length};
 	*key = (TextArgument){partition->data + length, row->value_length - at - (uint32) length};
-	return client_revision_of_key(partition->data, partition->length, key->data, key->length) ==
-		   row->revision;
+	return true;
+}
+
+/* The same, but returns false if the key has been written or deleted since. */
+static bool read_attachment(const LeaseRow *row, TextArgument *partition, TextArgument *key)
+{
+	return parse_attachment(row, partition, key) &&
+		   client_revision_of_key(partition->data, partition->length, key->data, key->length) ==
+			   row->revision;
 }
 
 static void delete_number_row(LeaseChange *change, uint64 number)
@@ -436,10 +444,11 @@ static bool may_write_attached_keys(const Lease *lease)
 	PushActiveSnapshot(GetLatestSnapshot());
 	begin_keys(&walk, lease->name);
 	while (may_write && lease_walk_next(&walk, &row))
-		may_write = !read_attachment(&row, &partition, &key) ||
+		may_write = !parse_attachment(&row, &partition, &key) ||
 					(is_leases_partition(partition.data, partition.length)
 						 ? may_write_lock(lock_of_attachment(partition, key))
-						 : privileges_allow_key(PRIVILEGE_WRITE, partition, key));
+						 : privileges_allow_key(PRIVILEGE_WRITE, partition, key)) ||
+					!read_attachment(&row, &partition, &key);
 	lease_walk_end(&walk);
 	PopActiveSnapshot();
 	return may_write;
@@ -613,12 +622,18 @@ void lease_change_use(LeaseChange *change, const Lease *lease, uint8 branch)
 	lease_change_set_value(operation, lease->name, LEASE_NAME_LENGTH);
 }
 
-static const char *attachment_key(const Lease *lease, const struct operation *write)
+static struct state_hash hash_of_key(const struct operation *write)
 {
-	struct state_hash hash =
+	struct state_hash partition =
 		state_hash_bytes(write->partition_length, write->partition, write->partition_length);
 
-	hash = state_hash_bytes(hash.low, write->key, write->key_length);
+	return state_hash_bytes(partition.low, write->key, write->key_length);
+}
+
+static const char *attachment_key(const Lease *lease, const struct operation *write)
+{
+	struct state_hash hash = hash_of_key(write);
+
 	return psprintf("key/%s/%016llx%016llx", lease->name, (unsigned long long) hash.high,
 					(unsigned long long) hash.low);
 }
@@ -653,7 +668,7 @@ static bool attaches_new_key(const struct operation *operation, const char *pref
 								  operation->key_length) == 0;
 }
 
-/* Returns the number of rows of keys that the lease would have after the change, or 0 if that adds none. */
+/* Returns the number of rows of keys that the lease would have after the change, or 0 if that adds none.  It stops counting past the limit. */
 static uint32 count_attachments(const LeaseChange *change, const Lease *lease)
 {
 	const char *prefix = psprintf("key/%s/", lease->name);
@@ -661,7 +676,7 @@ static uint32 count_attachments(const LeaseChange *change, const Lease *lease)
 	uint32 n = 0;
 
 	PushActiveSnapshot(GetLatestSnapshot());
-	for (uint32 i = 0; i < change->n; i++)
+	for (uint32 i = 0; i < change->n && n <= KEYS_MAX; i++)
 		n += attaches_new_key(&change->operations[i], prefix);
 	begin_keys(&walk, lease->name);
 	while (n > 0 && HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction)))
@@ -850,39 +865,71 @@ static int compare_leases(const void *left, const void *right)
 	return (a > b) - (a < b);
 }
 
-static bool writes_key_of(const struct operation *write, const struct operation *put)
+static bool is_in_any_range(const List *ranges, const struct operation *put)
 {
-	return operation_type(write)->writes &&
-		   operation_covers_key(write, put->partition, put->partition_length, put->key, put->key_length);
-}
+	ListCell *cell;
 
-/* All writes of a command have one revision, so a later one would not take the key off the lease by itself. */
-static bool is_written_again(const struct operation *operations, uint32 n_operations, uint32 place)
-{
-	CHECK_FOR_INTERRUPTS();
-	for (uint32 i = place + 1; i < n_operations && operations[i].branch == BRANCH_THEN; i++)
-		if (writes_key_of(&operations[i], &operations[place]))
+	foreach (cell, ranges)
+		if (operation_covers_key(lfirst(cell), put->partition, put->partition_length, put->key,
+								 put->key_length))
 			return true;
 	return false;
 }
 
+/*
+ * Returns for each operation whether a later one writes its key.  All writes of a command have one revision, so the later one would not take
+ * the key off the lease by itself.
+ */
+static bool *find_overwritten(const struct operation *operations, uint32 n)
+{
+	HASHCTL control = {.keysize = sizeof(struct state_hash),
+					   .entrysize = sizeof(struct state_hash),
+					   .hcxt = CurrentMemoryContext};
+	HTAB *keys = hash_create("written keys", n, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	bool *is_overwritten = palloc0(n * sizeof(bool));
+	List *ranges = NIL;
+
+	for (uint32 i = n; i-- > 0;)
+	{
+		const struct operation *write = &operations[i];
+		struct state_hash name;
+
+		CHECK_FOR_INTERRUPTS();
+		if (write->branch != BRANCH_THEN || !operation_type(write)->writes)
+			continue;
+		if (!operation_is_on_one_key(write))
+		{
+			ranges = lappend(ranges, unconstify(struct operation *, write));
+			continue;
+		}
+		name = hash_of_key(write);
+		(void) hash_search(keys, &name, HASH_ENTER, &is_overwritten[i]);
+		is_overwritten[i] |= is_in_any_range(ranges, write);
+	}
+	hash_destroy(keys);
+	return is_overwritten;
+}
+
 /* For puts of one lease. */
-static void add_lease(LeaseChange *change, const struct operation *operations, uint32 n_operations,
+static void add_lease(LeaseChange *change, const struct operation *operations, const bool *is_overwritten,
 					  const LeasedPut *puts, uint32 n_puts)
 {
 	struct operation check = {0};
 	Lease lease;
 	bool found = lease_set_check(&check, puts[0].lease, "", 0, &lease);
+	uint32 first;
 
 	lease_change_append(change, &check);
 	if (!found)
 		return;
 	lease_check_privileges(&lease);
 	lease_change_use(change, &lease, BRANCH_THEN);
+	first = change->n;
 	for (uint32 i = 0; i < n_puts; i++)
-		if (!is_written_again(operations, n_operations, puts[i].place))
+		if (!is_overwritten[puts[i].place])
 			lease_change_attach(change, &lease, &operations[puts[i].place]);
-	lease_change_check_keys(change, &lease);
+	lease_change_check_keys(&(LeaseChange){.operations = change->operations + first, .n = change->n - first},
+							&lease);
 }
 
 ClientResult lease_submit_transaction(const struct operation *operations, uint32 n_operations,
@@ -890,6 +937,7 @@ ClientResult lease_submit_transaction(const struct operation *operations, uint32
 {
 	LeaseChange change = {0};
 	ClientResult first = {0};
+	const bool *is_overwritten;
 
 	/* A remembered result can contain values.  With shards, it can be in parts, which only the router puts together. */
 	client_require_preloaded();
@@ -901,12 +949,13 @@ ClientResult lease_submit_transaction(const struct operation *operations, uint32
 		client_check_partition(&operations[i]);
 		lease_change_append(&change, &operations[i]);
 	}
+	is_overwritten = find_overwritten(operations, n_operations);
 	qsort(puts, n_puts, sizeof(LeasedPut), compare_leases);
 	for (uint32 from = 0, to = 0; from < n_puts; from = to)
 	{
 		while (to < n_puts && puts[to].lease == puts[from].lease)
 			to++;
-		add_lease(&change, operations, n_operations, &puts[from], to - from);
+		add_lease(&change, operations, is_overwritten, &puts[from], to - from);
 	}
 	/* K11: with an else branch, the answer "no" is remembered too. */
 	if (request->length > 0)
