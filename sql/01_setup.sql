@@ -87,7 +87,7 @@ SELECT count(*) AS functions, bool_and(p.provolatile = 'v') AS volatile,
 FROM pg_proc p
 JOIN pg_depend d ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e'
 JOIN pg_extension e ON e.oid = d.refobjid AND e.extname = 'paxoskv'
-WHERE p.proname NOT IN ('may_read', 'owns', 'measure_range', 'read_snapshot_remaining');
+WHERE p.proname NOT IN ('lease_key', 'may_read', 'owns', 'measure_range', 'read_snapshot_remaining');
 
 -- each write says when it takes effect
 SELECT p.proname, pg_get_function_identity_arguments(p.oid) AS arguments

@@ -4,6 +4,29 @@
 
 \echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
 
+-- A query can hold one of these locks while it waits for apply, and apply would queue behind us.  So each attempt is brief.
+DO $$
+DECLARE
+	usual_timeout pg_catalog.text := pg_catalog.current_setting('lock_timeout');
+	relations pg_catalog.text := (SELECT pg_catalog.string_agg(c.oid::pg_catalog.regclass::pg_catalog.text, ', ' ORDER BY c.relkind DESC)
+		FROM pg_catalog.pg_class AS c WHERE c.relnamespace = 'paxoskv'::pg_catalog.regnamespace::pg_catalog.oid AND c.relkind IN ('v', 'r'));
+BEGIN
+	PERFORM pg_catalog.set_config('lock_timeout', '100ms', true);
+	LOOP
+		BEGIN
+			EXECUTE pg_catalog.concat('LOCK TABLE ', relations);
+			EXIT;
+		EXCEPTION WHEN lock_not_available THEN
+			IF usual_timeout <> '0' AND pg_catalog.clock_timestamp() > pg_catalog.statement_timestamp() + usual_timeout::pg_catalog.interval THEN
+				RAISE;
+			END IF;
+			PERFORM pg_catalog.pg_sleep(0.2);
+		END;
+	END LOOP;
+	PERFORM pg_catalog.set_config('lock_timeout', usual_timeout, true);
+END
+$$;
+
 -- ---------------------------------------------------------------- the table engines
 
 -- This fails while an engine is in use.  It also revokes the blanket grants that only paxos_define() and restore_ddl() reveal.
@@ -87,6 +110,19 @@ COMMENT ON COLUMN paxoskv.dumped_definitions.sql IS 'as in paxoskv.ddl_history';
 COMMENT ON COLUMN paxoskv.dumped_definitions.inputs IS 'as in paxoskv.ddl_history';
 COMMENT ON FUNCTION @extschema@.paxos_backup_report(timestamptz) IS 'always fails; lets the dumps of earlier versions load';
 COMMENT ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) IS 'always fails; lets the dumps of earlier versions load';
+
+-- ---------------------------------------------------------------- keys in bytewise order
+
+-- prepare_0_8_0() has changed the collation of the columns.
+-- text_pattern_ops has the order of "C", so the index stays valid.  Rebuilding it would stop this node for seconds per million keys.
+CREATE TABLE paxoskv.model (partition text COLLATE pg_catalog."C", key text COLLATE pg_catalog."C", UNIQUE (partition, key));
+UPDATE pg_catalog.pg_index AS i SET indclass = m.indclass, indcollation = m.indcollation FROM pg_catalog.pg_index AS m
+WHERE i.indexrelid = 'paxoskv.kv_key'::pg_catalog.regclass::pg_catalog.oid AND m.indrelid = 'paxoskv.model'::pg_catalog.regclass::pg_catalog.oid;
+DROP TABLE paxoskv.model;
+UPDATE pg_catalog.pg_attribute SET attcollation = 'pg_catalog."C"'::pg_catalog.regcollation::pg_catalog.oid
+WHERE attrelid = 'paxoskv.kv_key'::pg_catalog.regclass::pg_catalog.oid;
+
+ALTER POLICY key_privileges ON paxoskv.kv USING (paxoskv.may_read(partition, key));
 
 -- ---------------------------------------------------------------- witnesses
 
@@ -180,6 +216,14 @@ COMMENT ON FUNCTION @extschema@.paxos_lease_unlock(text, bigint) IS
 REVOKE ALL ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval), @extschema@.paxos_lease_try_lock(bigint, text),
 	@extschema@.paxos_lease_unlock(text, bigint) FROM PUBLIC;
 
+-- Views call it as their user, so everybody may.  Its result is of no use outside paxoskv.kv.
+CREATE FUNCTION paxoskv.lease_key(lease bigint)
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxoskv_lease_key'
+LANGUAGE C STABLE STRICT PARALLEL RESTRICTED;
+
+COMMENT ON FUNCTION paxoskv.lease_key(bigint) IS 'the key of a lease''s row, by which paxoskv.leases finds it';
+
 CREATE OR REPLACE VIEW paxoskv.leases WITH (security_barrier) AS
 SELECT l.create_revision AS lease,
 	pg_catalog.split_part(coalesce(p.value, l.value), ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
@@ -189,13 +233,13 @@ SELECT l.create_revision AS lease,
 			SELECT k.revision
 			FROM paxoskv.kv AS k, (SELECT pg_catalog.split_part(a.value, ':', 1)::pg_catalog.int4,
 				pg_catalog.convert_to(pg_catalog.regexp_replace(a.value, '^[0-9]+:', ''), 'UTF8')) AS v (length, bytes)
-			WHERE k.partition OPERATOR(pg_catalog.=) pg_catalog.convert_from(pg_catalog.substr(v.bytes, 1, v.length), 'UTF8') COLLATE pg_catalog."default"
+			WHERE k.partition OPERATOR(pg_catalog.=) pg_catalog.convert_from(pg_catalog.substr(v.bytes, 1, v.length), 'UTF8')
 				AND k.key OPERATOR(pg_catalog.=)
-					pg_catalog.convert_from(pg_catalog.substr(v.bytes, v.length OPERATOR(pg_catalog.+) 1), 'UTF8') COLLATE pg_catalog."default"))
+					pg_catalog.convert_from(pg_catalog.substr(v.bytes, v.length OPERATOR(pg_catalog.+) 1), 'UTF8')))
 		FROM paxoskv.kv AS a
 		WHERE a.partition OPERATOR(pg_catalog.=) l.partition AND NOT pg_catalog.starts_with(a.value, '14:paxoskv:leases')
-			AND a.key OPERATOR(pg_catalog.~>=~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
-			AND a.key OPERATOR(pg_catalog.~<~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
+			AND a.key OPERATOR(pg_catalog.>=) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
+			AND a.key OPERATOR(pg_catalog.<) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
 	l.written_at AS renewed_at
 FROM paxoskv.kv AS l
 	CROSS JOIN pg_catalog.substring(l.value, '^0 0 (.*)$') AS n (lock)
@@ -203,7 +247,8 @@ FROM paxoskv.kv AS l
 		AND p.key OPERATOR(pg_catalog.=) pg_catalog.concat(
 			'lock/', pg_catalog.octet_length(n.lock), '/', n.lock, '/', pg_catalog.substr(l.key, 7))
 WHERE l.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
-	AND l.key OPERATOR(pg_catalog.~>=~) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.~<~) 'lease0'::pg_catalog.text
+	AND l.key OPERATOR(pg_catalog.>=) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.<) 'lease0'::pg_catalog.text
+	AND l.key OPERATOR(pg_catalog.=) coalesce(l.key, paxoskv.lease_key(l.create_revision))
 	AND (n.lock IS NULL OR paxoskv.may_read('paxoskv:locks', n.lock));
 
 CREATE OR REPLACE VIEW paxoskv.locks WITH (security_barrier) AS
@@ -213,12 +258,15 @@ SELECT n.name, p.create_revision AS token,
 	pg_catalog.split_part(t.terms, ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
 	l.create_revision AS lease
 FROM paxoskv.kv AS p
-	CROSS JOIN pg_catalog.substring(p.key, '^lock/[0-9]+/(.*)/') AS n (name)
+	CROSS JOIN LATERAL (SELECT pg_catalog.substring(p.key, '^lock/[0-9]+/(.*)/') COLLATE pg_catalog."default") AS n (name)
+	CROSS JOIN LATERAL (SELECT pg_catalog.concat('lock/', pg_catalog.octet_length(n.name), '/', n.name)) AS q (queue)
 	JOIN paxoskv.kv AS l ON l.partition OPERATOR(pg_catalog.=) p.partition
 		AND l.key OPERATOR(pg_catalog.=) pg_catalog.concat('lease/', pg_catalog.right(p.key, 33))
 	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.starts_with(l.value, '0 0 ') THEN p.value ELSE l.value END) AS t (terms)
 WHERE p.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
-	AND p.key OPERATOR(pg_catalog.~>=~) 'lock/'::pg_catalog.text AND p.key OPERATOR(pg_catalog.~<~) 'lock0'::pg_catalog.text
+	AND p.key OPERATOR(pg_catalog.>=) 'lock/'::pg_catalog.text AND p.key OPERATOR(pg_catalog.<) 'lock0'::pg_catalog.text
+	AND p.key OPERATOR(pg_catalog.>=) coalesce(p.key, pg_catalog.concat(q.queue, '/'))
+	AND p.key OPERATOR(pg_catalog.<=) coalesce(p.key, pg_catalog.concat(q.queue, '0'))
 	AND paxoskv.may_read('paxoskv:locks', n.name);
 
 COMMENT ON COLUMN paxoskv.leases.lock IS 'name of the lock, if the lease was created by paxos_lock() or paxos_try_lock()';

@@ -11,10 +11,10 @@ COMMENT ON SCHEMA paxoskv IS 'the key-value store, internal tables and monitorin
 
 -- ---------------------------------------------------------------- tables
 
--- Keys are compared bytewise on all nodes alike, whatever the database's collation: see the operator classes.
+-- Keys are compared bytewise on all nodes alike, whatever the database's collation.
 CREATE TABLE paxoskv.kv (
-	partition text NOT NULL,
-	key text NOT NULL,
+	partition text COLLATE pg_catalog."C" NOT NULL,
+	key text COLLATE pg_catalog."C" NOT NULL,
 	value text,
 	value_kind smallint NOT NULL,
 	revision bigint NOT NULL,
@@ -31,8 +31,7 @@ CREATE TABLE paxoskv.kv (
 
 ALTER TABLE paxoskv.kv ALTER COLUMN value SET STORAGE EXTERNAL;
 
-CREATE UNIQUE INDEX kv_key ON paxoskv.kv
-	USING btree (partition pg_catalog.text_pattern_ops, key pg_catalog.text_pattern_ops);
+CREATE UNIQUE INDEX kv_key ON paxoskv.kv (partition, key);
 
 ALTER TABLE paxoskv.kv REPLICA IDENTITY USING INDEX kv_key;
 
@@ -168,8 +167,8 @@ COMMENT ON COLUMN paxoskv.closed_sessions.last_number IS 'last command number ap
 -- ---------------------------------------------------------------- the type of a row
 
 CREATE TYPE paxoskv.key_value AS (
-	partition text,
-	key text,
+	partition text COLLATE pg_catalog."C",
+	key text COLLATE pg_catalog."C",
 	value text,
 	revision bigint,
 	create_revision bigint,
@@ -1309,7 +1308,15 @@ COMMENT ON FUNCTION @extschema@.paxos_lease_unlock(text, bigint) IS
 REVOKE ALL ON FUNCTION @extschema@.paxos_lease_lock(bigint, text, interval), @extschema@.paxos_lease_try_lock(bigint, text),
 	@extschema@.paxos_lease_unlock(text, bigint) FROM PUBLIC;
 
--- command/leases.h says what the rows are made of.  The index cannot be used with the collation that convert_from() returns.
+-- Views call it as their user, so everybody may.  Its result is of no use outside paxoskv.kv.
+CREATE FUNCTION paxoskv.lease_key(lease bigint)
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxoskv_lease_key'
+LANGUAGE C STABLE STRICT PARALLEL RESTRICTED;
+
+COMMENT ON FUNCTION paxoskv.lease_key(bigint) IS 'the key of a lease''s row, by which paxoskv.leases finds it';
+
+-- command/leases.h says what the rows are made of.  The conditions with COALESCE are hints for planner/index_conditions.c.
 CREATE VIEW paxoskv.leases WITH (security_barrier) AS
 SELECT l.create_revision AS lease,
 	pg_catalog.split_part(coalesce(p.value, l.value), ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
@@ -1319,13 +1326,13 @@ SELECT l.create_revision AS lease,
 			SELECT k.revision
 			FROM paxoskv.kv AS k, (SELECT pg_catalog.split_part(a.value, ':', 1)::pg_catalog.int4,
 				pg_catalog.convert_to(pg_catalog.regexp_replace(a.value, '^[0-9]+:', ''), 'UTF8')) AS v (length, bytes)
-			WHERE k.partition OPERATOR(pg_catalog.=) pg_catalog.convert_from(pg_catalog.substr(v.bytes, 1, v.length), 'UTF8') COLLATE pg_catalog."default"
+			WHERE k.partition OPERATOR(pg_catalog.=) pg_catalog.convert_from(pg_catalog.substr(v.bytes, 1, v.length), 'UTF8')
 				AND k.key OPERATOR(pg_catalog.=)
-					pg_catalog.convert_from(pg_catalog.substr(v.bytes, v.length OPERATOR(pg_catalog.+) 1), 'UTF8') COLLATE pg_catalog."default"))
+					pg_catalog.convert_from(pg_catalog.substr(v.bytes, v.length OPERATOR(pg_catalog.+) 1), 'UTF8')))
 		FROM paxoskv.kv AS a
 		WHERE a.partition OPERATOR(pg_catalog.=) l.partition AND NOT pg_catalog.starts_with(a.value, '14:paxoskv:leases')
-			AND a.key OPERATOR(pg_catalog.~>=~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
-			AND a.key OPERATOR(pg_catalog.~<~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
+			AND a.key OPERATOR(pg_catalog.>=) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
+			AND a.key OPERATOR(pg_catalog.<) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
 	l.written_at AS renewed_at
 FROM paxoskv.kv AS l
 	CROSS JOIN pg_catalog.substring(l.value, '^0 0 (.*)$') AS n (lock)
@@ -1333,7 +1340,8 @@ FROM paxoskv.kv AS l
 		AND p.key OPERATOR(pg_catalog.=) pg_catalog.concat(
 			'lock/', pg_catalog.octet_length(n.lock), '/', n.lock, '/', pg_catalog.substr(l.key, 7))
 WHERE l.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
-	AND l.key OPERATOR(pg_catalog.~>=~) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.~<~) 'lease0'::pg_catalog.text
+	AND l.key OPERATOR(pg_catalog.>=) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.<) 'lease0'::pg_catalog.text
+	AND l.key OPERATOR(pg_catalog.=) coalesce(l.key, paxoskv.lease_key(l.create_revision))
 	AND (n.lock IS NULL OR paxoskv.may_read('paxoskv:locks', n.lock));
 
 CREATE VIEW paxoskv.locks WITH (security_barrier) AS
@@ -1343,12 +1351,15 @@ SELECT n.name, p.create_revision AS token,
 	pg_catalog.split_part(t.terms, ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
 	l.create_revision AS lease
 FROM paxoskv.kv AS p
-	CROSS JOIN pg_catalog.substring(p.key, '^lock/[0-9]+/(.*)/') AS n (name)
+	CROSS JOIN LATERAL (SELECT pg_catalog.substring(p.key, '^lock/[0-9]+/(.*)/') COLLATE pg_catalog."default") AS n (name)
+	CROSS JOIN LATERAL (SELECT pg_catalog.concat('lock/', pg_catalog.octet_length(n.name), '/', n.name)) AS q (queue)
 	JOIN paxoskv.kv AS l ON l.partition OPERATOR(pg_catalog.=) p.partition
 		AND l.key OPERATOR(pg_catalog.=) pg_catalog.concat('lease/', pg_catalog.right(p.key, 33))
 	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.starts_with(l.value, '0 0 ') THEN p.value ELSE l.value END) AS t (terms)
 WHERE p.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
-	AND p.key OPERATOR(pg_catalog.~>=~) 'lock/'::pg_catalog.text AND p.key OPERATOR(pg_catalog.~<~) 'lock0'::pg_catalog.text
+	AND p.key OPERATOR(pg_catalog.>=) 'lock/'::pg_catalog.text AND p.key OPERATOR(pg_catalog.<) 'lock0'::pg_catalog.text
+	AND p.key OPERATOR(pg_catalog.>=) coalesce(p.key, pg_catalog.concat(q.queue, '/'))
+	AND p.key OPERATOR(pg_catalog.<=) coalesce(p.key, pg_catalog.concat(q.queue, '0'))
 	AND paxoskv.may_read('paxoskv:locks', n.name);
 
 COMMENT ON VIEW paxoskv.leases IS 'active leases';

@@ -125,7 +125,7 @@ static PlannedStmt *on_planner(Query *query, const char *text, int options, Para
 static void on_rel_pathlist(PlannerInfo *root, RelOptInfo *relation, Index index, RangeTblEntry *entry)
 {
 	plain_reads_note_scan(relation, entry);
-	barrier_views_add_index_paths(root, relation, entry);
+	index_conditions_add_paths(root, relation, entry);
 	if (next_rel_pathlist != NULL)
 		next_rel_pathlist(root, relation, index, entry);
 	range_scan_replace_path(root, relation, entry);

@@ -19,6 +19,7 @@
 #include "store/api/extension.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
+#include "store/legacy/key_collation.h"
 #include "store/legacy/table_engines.h"
 #include "store/shared/settings.h"
 
@@ -91,7 +92,7 @@ Datum paxoskv_library_0_5_0(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* The update script calls this before it drops the objects of the table engines. */
+/* The update script calls this before it changes anything. */
 Datum paxoskv_prepare_0_8_0(PG_FUNCTION_ARGS)
 {
 	if (!creating_extension)
@@ -103,6 +104,7 @@ Datum paxoskv_prepare_0_8_0(PG_FUNCTION_ARGS)
 	admin_functions_revoke_blanket("paxos_define");
 	admin_functions_revoke_blanket("restore_ddl");
 	creating_extension = true;
+	key_collation_update();
 	PG_RETURN_VOID();
 }
 

@@ -11,6 +11,7 @@
 #include "lib/qunique.h"
 #include "miscadmin.h"
 #include "utils/array.h"
+#include "utils/builtins.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
@@ -40,6 +41,7 @@ PG_FUNCTION_INFO_V1(paxos_lease_put_any);
 PG_FUNCTION_INFO_V1(paxos_keep_alive);
 PG_FUNCTION_INFO_V1(paxos_keep_alive_many);
 PG_FUNCTION_INFO_V1(paxos_end_lease);
+PG_FUNCTION_INFO_V1(paxoskv_lease_key);
 PG_FUNCTION_INFO_V1(paxoskv_lease_of);
 PG_FUNCTION_INFO_V1(paxos_lock);
 PG_FUNCTION_INFO_V1(paxos_try_lock);
@@ -285,6 +287,20 @@ Datum paxos_end_lease(PG_FUNCTION_ARGS)
 	number = lease_argument(fcinfo, 0);
 	request = request_argument(fcinfo, 1, psprintf("end " UINT64_FORMAT, number));
 	PG_RETURN_BOOL(lease_end(number, &request));
+}
+
+Datum paxoskv_lease_key(PG_FUNCTION_ARGS)
+{
+	char key[LEASE_KEY_MAX];
+	Lease lease;
+
+	if (PG_GETARG_INT64(0) <= 0 || !lease_find((uint64) PG_GETARG_INT64(0), &lease) ||
+		(lease.terms.lock_length > 0 &&
+		 !privileges_allow_key(PRIVILEGE_READ, (TextArgument){LOCKS_PARTITION, strlen(LOCKS_PARTITION)},
+							   (TextArgument){lease.terms.lock, lease.terms.lock_length})))
+		PG_RETURN_NULL();
+	lease_key(key, lease.name);
+	PG_RETURN_TEXT_P(cstring_to_text(key));
 }
 
 Datum paxoskv_lease_of(PG_FUNCTION_ARGS)

@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/relscan.h"
 #include "access/stratnum.h"
 #include "access/table.h"
 #include "catalog/pg_collation.h"
@@ -27,14 +28,61 @@
 
 /* ---------------------------------------------------------------- scanning */
 
-static void open_scan(RowScan *scan)
+static KeyRange narrow_range(KeyRange range, const RowWindow *window)
 {
-	/* a copy: the scan numbers their columns as the index does */
-	ScanKeyData conditions[ROW_CONDITIONS_MAX];
+	TextArgument start = window->start;
+	TextArgument end = window->end;
 
-	memcpy(conditions, scan->query.conditions, sizeof(conditions));
-	scan->scan = systable_beginscan_ordered(scan->table, scan->index, scan->snapshot,
-											scan->query.n_conditions, conditions);
+	if (start.data != NULL && compare_bytes(start.data, start.length, range.start, range.start_length) > 0)
+	{
+		range.start = start.data;
+		range.start_length = start.length;
+	}
+	if (end.data != NULL &&
+		(range.end == NULL || compare_bytes(end.data, end.length, range.end, range.end_length) < 0))
+	{
+		range.end = end.data;
+		range.end_length = end.length;
+	}
+	return range;
+}
+
+/* Their number is the same for every window.  No text has the byte 0xFF, so it is above all keys. */
+static int make_conditions(const RowQuery *query, const RowWindow *window, ScanKey conditions)
+{
+	KeyRange range = narrow_range(query->range, window);
+
+	store_text_condition(&conditions[0], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, range.partition,
+						 range.partition_length);
+	if (query->keys != NULL)
+	{
+		ScanKeyEntryInitialize(&conditions[1], SK_SEARCHARRAY, KV_KEY, BTEqualStrategyNumber, InvalidOid,
+							   C_COLLATION_OID, F_TEXTEQ, query->key_array);
+		return 2;
+	}
+	store_text_condition(&conditions[1], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE, range.start,
+						 range.start_length);
+	store_text_condition(&conditions[2], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT,
+						 range.end != NULL ? range.end : "\xFF", range.end != NULL ? range.end_length : 1);
+	return 3;
+}
+
+/* The index allocates in the current context, and keeps pointers to the conditions' arguments. */
+static void position_scan(RowScan *scan, const RowWindow *window)
+{
+	ScanKeyData conditions[3];
+	MemoryContext caller;
+	int n;
+
+	MemoryContextReset(scan->bounds_memory);
+	caller = MemoryContextSwitchTo(scan->bounds_memory);
+	n = make_conditions(&scan->query, window, conditions);
+	MemoryContextSwitchTo(scan->memory);
+	if (scan->scan == NULL)
+		scan->scan = systable_beginscan_ordered(scan->table, scan->index, scan->snapshot, n, conditions);
+	else
+		index_rescan(scan->scan->iscan, conditions, n, NULL, 0);
+	MemoryContextSwitchTo(caller);
 }
 
 static void check_privileges(const RowQuery *query)
@@ -63,7 +111,7 @@ static bool begin_here(RowScan *scan, const ShardRead *read)
 	scan->snapshot = RegisterSnapshot(GetActiveSnapshot());
 	PopActiveSnapshot();
 	check_privileges(&scan->query);
-	open_scan(scan);
+	scan->bounds_memory = AllocSetContextCreate(scan->memory, "paxoskv bounds", ALLOCSET_SMALL_SIZES);
 	n_columns = RelationGetDescr(scan->table)->natts;
 	scan->columns = palloc(sizeof(Datum) * n_columns);
 	scan->column_nulls = palloc(sizeof(bool) * n_columns);
@@ -95,7 +143,7 @@ static void fetch_from_shards(RowScan *scan, const ShardRead *read)
 	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
 		TupleDescInitEntry(descriptor, (AttrNumber) (i + 1), NULL, key_value_types[i], -1, 0);
 	scan->slot = MakeSingleTupleTableSlot(descriptor, &TTSOpsMinimalTuple);
-	scan->fetched = tuplestore_begin_heap(false, false, work_mem);
+	scan->fetched = tuplestore_begin_heap(scan->is_backward, false, work_mem);
 	shard_read(read, store_row, scan);
 }
 
@@ -126,33 +174,44 @@ static List *collect_own_writes(const RowQuery *query)
 	return distinct;
 }
 
-RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
+static List *reversed(const List *list)
+{
+	List *result = NIL;
+
+	for (int i = list_length(list) - 1; i >= 0; i--)
+		result = lappend(result, list_nth(list, i));
+	return result;
+}
+
+RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query, RowWindow window)
 {
 	RowScan *scan = palloc0(sizeof(RowScan));
 	const RowQuery *query = &scan->query;
-	const KeyRange *range = &query->range;
+	uint64 max_rows = window.is_final && !window.is_backward ? window.max_rows : PG_UINT64_MAX;
+	KeyRange range;
 	ShardRead read;
 
 	scan->memory = CurrentMemoryContext;
 	read_query(fcinfo, &scan->query);
 	scan->own_writes = collect_own_writes(query);
+	if ((scan->is_backward = window.is_backward))
+		scan->own_writes = reversed(scan->own_writes);
+	if (query->limited)
+		max_rows = query->max_rows;
 	/* Each of those may hide a stored row. */
-	read = (ShardRead){{{range->partition, range->partition_length},
-						{range->start, range->start_length},
-						{range->end, range->end_length},
-						false},
-					   query->keys,
-					   query->n_keys,
-					   query->level,
-					   query->limited ? query->max_rows + list_length(scan->own_writes) : PG_UINT64_MAX};
+	if (max_rows != PG_UINT64_MAX)
+		max_rows += list_length(scan->own_writes);
+	range = window.is_final ? narrow_range(query->range, &window) : query->range;
+	read = (ShardRead){shard_span_of_range(&range), query->keys, query->n_keys, query->level, max_rows};
 	if (!shard_read_seems_local(&read) || !begin_here(scan, &read))
 		fetch_from_shards(scan, &read);
+	row_scan_restart(scan, window);
 	return scan;
 }
 
 static bool next_fetched(RowScan *scan, Datum *values, bool *nulls)
 {
-	if (!tuplestore_gettupleslot(scan->fetched, true, false, scan->slot))
+	if (!tuplestore_gettupleslot(scan->fetched, !scan->is_backward, false, scan->slot))
 		return false;
 	slot_getallattrs(scan->slot);
 	memcpy(values, scan->slot->tts_values, KEY_VALUE_COLUMNS * sizeof(*values));
@@ -174,7 +233,8 @@ static bool next_stored(RowScan *scan, Datum *values, bool *nulls)
 		MemoryContextSwitchTo(caller);
 		return found;
 	}
-	tuple = systable_getnext_ordered(scan->scan, ForwardScanDirection);
+	tuple = systable_getnext_ordered(scan->scan,
+									 scan->is_backward ? BackwardScanDirection : ForwardScanDirection);
 	MemoryContextSwitchTo(caller);
 	if (!HeapTupleIsValid(tuple))
 		return false;
@@ -199,7 +259,8 @@ static int compare_ahead(RowScan *scan, const OwnWrite *write)
 		return scan->is_at_end ? 1 : -1;
 	Assert(key_value_columns[KV_KEY - 1] == KV_KEY);
 	key = sql_text_of_datum(scan->ahead[KV_KEY - 1]);
-	return compare_bytes(key.data, key.length, write->key.data, write->key.length);
+	return compare_bytes(key.data, key.length, write->key.data, write->key.length) *
+		   (scan->is_backward ? -1 : 1);
 }
 
 static bool next_merged(RowScan *scan, Datum *values, bool *nulls)
@@ -245,21 +306,19 @@ bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
 	return scan->own_writes == NIL ? next_stored(scan, values, nulls) : next_merged(scan, values, nulls);
 }
 
-void row_scan_restart(RowScan *scan)
+void row_scan_restart(RowScan *scan, RowWindow window)
 {
-	MemoryContext caller = MemoryContextSwitchTo(scan->memory);
-
 	scan->n_rows = 0;
 	scan->next_own = 0;
 	scan->has_ahead = scan->is_at_end = false;
-	if (scan->fetched != NULL)
-		tuplestore_rescan(scan->fetched);
-	else
+	if (scan->fetched == NULL)
 	{
-		systable_endscan_ordered(scan->scan);
-		open_scan(scan);
+		position_scan(scan, &window);
+		return;
 	}
-	MemoryContextSwitchTo(caller);
+	tuplestore_rescan(scan->fetched);
+	if (scan->is_backward)
+		(void) tuplestore_skiptuples(scan->fetched, PG_INT64_MAX, true);
 }
 
 void row_scan_end(RowScan *scan)
@@ -282,35 +341,10 @@ PG_FUNCTION_INFO_V1(paxos_prefix);
 
 /* ---------------------------------------------------------------- arguments */
 
-/* A condition of the table's index: bytewise, whatever the database's collation. */
-static void add_condition(RowQuery *query, AttrNumber column, StrategyNumber strategy, int flags,
-						  RegProcedure compare, Datum argument)
-{
-	Assert(query->n_conditions < ROW_CONDITIONS_MAX);
-	ScanKeyEntryInitialize(&query->conditions[query->n_conditions++], flags, column, strategy, InvalidOid,
-						   C_COLLATION_OID, compare, argument);
-}
-
 static void add_partition(RowQuery *query, TextArgument partition)
 {
 	sql_check_partition(partition);
 	query->range = (KeyRange){.partition = partition.data, .partition_length = partition.length, .start = ""};
-	add_condition(query, KV_PARTITION, BTEqualStrategyNumber, 0, F_TEXTEQ, sql_text_datum(partition));
-}
-
-/* Bounds may be longer than any key: the next page of one that ends with the longest key begins so. */
-static void add_start(RowQuery *query, TextArgument start)
-{
-	query->range.start = start.data;
-	query->range.start_length = start.length;
-	add_condition(query, KV_KEY, BTGreaterEqualStrategyNumber, 0, F_TEXT_PATTERN_GE, sql_text_datum(start));
-}
-
-static void add_end(RowQuery *query, TextArgument end)
-{
-	query->range.end = end.data;
-	query->range.end_length = end.length;
-	add_condition(query, KV_KEY, BTLessStrategyNumber, 0, F_TEXT_PATTERN_LT, sql_text_datum(end));
 }
 
 static void set_limit(RowQuery *query, FunctionCallInfo fcinfo, int position)
@@ -340,39 +374,39 @@ static void read_get_many(FunctionCallInfo fcinfo, RowQuery *query)
 		sql_check_key(partition, keys[i]);
 	query->keys = keys;
 	query->n_keys = n;
-	add_condition(query, KV_KEY, BTEqualStrategyNumber, SK_SEARCHARRAY, F_TEXTEQ,
-				  PointerGetDatum(PG_GETARG_ARRAYTYPE_P_COPY(0)));
+	query->key_array = PointerGetDatum(PG_GETARG_ARRAYTYPE_P_COPY(0));
 }
 
+/* Bounds may be longer than any key: the next page of one that ends with the longest key begins so. */
 static void read_range(FunctionCallInfo fcinfo, RowQuery *query)
 {
+	RowWindow bounds = {0};
+
 	set_limit(query, fcinfo, 2);
 	add_partition(query, sql_text_argument(fcinfo, 3, "partition"));
 	query->level = sql_consistency_argument(fcinfo, 4);
 	if (!PG_ARGISNULL(0))
-		add_start(query, sql_text_argument(fcinfo, 0, "start_key"));
+		bounds.start = sql_text_argument(fcinfo, 0, "start_key");
 	if (!PG_ARGISNULL(1))
-		add_end(query, sql_text_argument(fcinfo, 1, "end_key"));
+		bounds.end = sql_text_argument(fcinfo, 1, "end_key");
+	query->range = narrow_range(query->range, &bounds);
 }
 
 static void read_prefix(FunctionCallInfo fcinfo, RowQuery *query)
 {
 	TextArgument prefix = sql_text_argument(fcinfo, 0, "prefix");
-	KeyRange range;
 
 	set_limit(query, fcinfo, 1);
 	add_partition(query, sql_text_argument(fcinfo, 2, "partition"));
 	query->level = sql_consistency_argument(fcinfo, 3);
-	range = key_range_of_prefix(query->range.partition, query->range.partition_length, prefix.data,
-								prefix.length);
-	add_start(query, prefix);
-	add_end(query, (TextArgument){range.end, range.end_length});
+	query->range = key_range_of_prefix(query->range.partition, query->range.partition_length, prefix.data,
+									   prefix.length);
 }
 
 const RowFunction row_functions[ROW_FUNCTIONS] = {
-	{"paxos_get_many", paxos_get_many, read_get_many},
-	{"paxos_range", paxos_range, read_range},
-	{"paxos_prefix", paxos_prefix, read_prefix},
+	{"paxos_get_many", paxos_get_many, read_get_many, -1},
+	{"paxos_range", paxos_range, read_range, 2},
+	{"paxos_prefix", paxos_prefix, read_prefix, 1},
 };
 
 /* ---------------------------------------------------------------- rows */
@@ -406,7 +440,7 @@ static void open_cursor(FunctionCallInfo fcinfo, FuncCallContext *call, RowQuery
 	cursor->values = palloc0(call->tuple_desc->natts * sizeof(Datum));
 	cursor->nulls = palloc(call->tuple_desc->natts * sizeof(bool));
 	memset(cursor->nulls, true, call->tuple_desc->natts * sizeof(bool));
-	cursor->scan = row_scan_begin(fcinfo, read_query);
+	cursor->scan = row_scan_begin(fcinfo, read_query, WHOLE_WINDOW);
 	call->user_fctx = cursor;
 	MemoryContextSwitchTo(caller);
 	RegisterExprContextCallback(caller_context(fcinfo), end_early, PointerGetDatum(cursor->scan));

@@ -19,22 +19,31 @@
 #include "store/api/result.h"
 #include "store/catalog/kv_scan.h"
 
-/* Partition, and two bounds or a list of keys. */
-#define ROW_CONDITIONS_MAX 3
-
 /* Which rows are wanted. */
 typedef struct RowQuery
 {
 	ReadLevel level;
 	bool limited;
 	uint64 max_rows; /* if limited */
-	int n_conditions;
-	ScanKeyData conditions[ROW_CONDITIONS_MAX]; /* their arguments are palloc'd with the query */
 	/* What needs the read privilege: the listed keys if there is a list, and otherwise the range.  They point into the arguments. */
 	KeyRange range;
 	const TextArgument *keys;
 	int n_keys;
+	Datum key_array; /* the same keys */
 } RowQuery;
+
+/* What the rest of a query will use of a call that has neither a list of keys nor max_rows. */
+typedef struct RowWindow
+{
+	/* Further bounds, or NULL data.  Rows outside them may or may not be returned. */
+	TextArgument start;
+	TextArgument end;
+	bool is_backward;
+	bool is_final;   /* no restart has other bounds */
+	uint64 max_rows; /* of those within the bounds; it needs is_final */
+} RowWindow;
+
+#define WHOLE_WINDOW ((RowWindow){.max_rows = PG_UINT64_MAX})
 
 /* Reads the arguments of a call into a query, which is zero until then. */
 typedef void (*RowQueryReader)(FunctionCallInfo fcinfo, RowQuery *query);
@@ -45,6 +54,7 @@ typedef struct RowFunction
 	const char *name;
 	PGFunction function;
 	RowQueryReader read_query;
+	int max_rows_argument; /* its position, or -1 */
 } RowFunction;
 
 #define ROW_FUNCTIONS 3
@@ -55,17 +65,19 @@ typedef struct RowScan
 {
 	MemoryContext memory; /* of all that it points to */
 	RowQuery query;
+	bool is_backward;
 	uint64 n_rows; /* given since it began */
 	Relation table;
 	Relation index;
 	Snapshot snapshot;
 	SysScanDesc scan;
+	MemoryContext bounds_memory;
 	Datum *columns; /* of the row in hand */
 	bool *column_nulls;
 	/* Instead of all that, if other shards own some of the keys: their rows as paxoskv.key_value, and the one in hand. */
 	Tuplestorestate *fetched;
 	TupleTableSlot *slot;
-	/* The transaction's deferred writes, as OwnWrites in key order.  They replace the stored rows of their keys. */
+	/* The transaction's deferred writes, as OwnWrites in the order of the walk.  They replace the stored rows of their keys. */
 	List *own_writes;
 	int next_own;
 	/* While they are merged: the next stored row, if it has been read ahead. */
@@ -80,7 +92,7 @@ typedef struct RowScan
  * the first row.  The walk lives in the current memory context; its locks, pins and snapshot belong to the current
  * resource owner, which gives them back after an error.
  */
-extern RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query);
+extern RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query, RowWindow window);
 
 /*
  * Fills the columns of key_value with the next row; false when there is none.  They point into the table's page, where
@@ -89,8 +101,8 @@ extern RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_quer
  */
 extern bool row_scan_next(RowScan *scan, Datum *values, bool *nulls);
 
-/* Goes back before the first row; the rows are the same. */
-extern void row_scan_restart(RowScan *scan);
+/* Goes back before the first row of the window.  The snapshot and the direction stay. */
+extern void row_scan_restart(RowScan *scan, RowWindow window);
 
 extern void row_scan_end(RowScan *scan);
 

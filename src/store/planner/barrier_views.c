@@ -10,16 +10,11 @@
  */
 #include "postgres.h"
 
-#include <limits.h>
-
 #include "nodes/nodeFuncs.h"
-#include "optimizer/paths.h"
 #include "optimizer/planner.h"
 
 #include "store/catalog/store_tables.h"
 #include "store/planner/planner.h"
-
-/* ---------------------------------------------------------------- views */
 
 /* The entry of paxoskv.kv if the query is SELECT columns FROM paxoskv.kv WHERE ..., and nothing more; else NULL. */
 static RangeTblEntry *filtered_table(const Query *view)
@@ -83,25 +78,4 @@ void barrier_views_rewrite(Query *query)
 {
 	if (has_subqueries(query))
 		(void) convert_barriers((Node *) query, NULL);
-}
-
-/* ---------------------------------------------------------------- index conditions */
-
-/*
- * The planner uses no condition that is not leakproof for an index of a protected table, such as key LIKE 'a%' or
- * key = 'a' || other.id.  Here that is safe.  Nobody can add an index to this table, the operators of its only index are
- * leakproof, and their other argument is computed without a row of the table.  A condition that remains as a filter keeps its
- * security level, and so its place behind the view's.
- */
-void barrier_views_add_index_paths(PlannerInfo *root, RelOptInfo *relation, RangeTblEntry *entry)
-{
-	if (entry->securityQuals != NIL && entry->tablesample == NULL && entry_is_kv(entry) &&
-		!IS_DUMMY_REL(relation))
-	{
-		Index level = relation->baserestrict_min_security;
-
-		relation->baserestrict_min_security = UINT_MAX;
-		create_index_paths(root, relation);
-		relation->baserestrict_min_security = level;
-	}
 }

@@ -52,7 +52,7 @@ static bool is_dump;
 
 /* ---------------------------------------------------------------- which queries wait */
 
-static bool selects_own_partition(const Expr *clause)
+static bool selects_partition(const Expr *clause, const char *partition)
 {
 	const OpExpr *equality = (const OpExpr *) clause;
 	const Var *column;
@@ -63,7 +63,17 @@ static bool selects_own_partition(const Expr *clause)
 	column = linitial(equality->args);
 	value = lsecond(equality->args);
 	return IsA(column, Var) && column->varattno == KV_PARTITION && IsA(value, Const) && !value->constisnull &&
-		   strcmp(TextDatumGetCString(value->constvalue), MEMBERS_PARTITION) == 0;
+		   strcmp(TextDatumGetCString(value->constvalue), partition) == 0;
+}
+
+bool scans_partition(const RelOptInfo *relation, const char *partition)
+{
+	ListCell *cell;
+
+	foreach (cell, relation->baserestrictinfo)
+		if (selects_partition(lfirst_node(RestrictInfo, cell)->clause, partition))
+			return true;
+	return false;
 }
 
 /*
@@ -72,14 +82,8 @@ static bool selects_own_partition(const Expr *clause)
  */
 void plain_reads_note_scan(const RelOptInfo *relation, RangeTblEntry *entry)
 {
-	ListCell *cell;
-
-	if (!entry_is_kv(entry))
-		return;
-	entry->inFromCl = true;
-	foreach (cell, relation->baserestrictinfo)
-		if (selects_own_partition(lfirst_node(RestrictInfo, cell)->clause))
-			entry->inFromCl = false;
+	if (entry_is_kv(entry))
+		entry->inFromCl = !scans_partition(relation, MEMBERS_PARTITION);
 }
 
 static bool reads_keys(const PlannedStmt *plan)

@@ -22,7 +22,12 @@ static inline bool entry_is_kv(const RangeTblEntry *entry)
 
 /* Before planning: lets joins with simple security barrier views of paxoskv.kv use its index. */
 extern void barrier_views_rewrite(Query *query);
-extern void barrier_views_add_index_paths(PlannerInfo *root, RelOptInfo *relation, RangeTblEntry *entry);
+
+/* ---- index_conditions.c */
+
+/* Returns the B-tree strategy of an operator that compares text bytewise under that collation, and otherwise 0. */
+extern int bytewise_strategy(Oid operator, Oid collation);
+extern void index_conditions_add_paths(PlannerInfo *root, RelOptInfo *relation, RangeTblEntry *entry);
 
 /* ---- plain_reads.c */
 
@@ -34,6 +39,8 @@ static inline bool plain_reads_has_own_snapshot(const QueryDesc *query)
 	return (query->estate->es_top_eflags & EXEC_FLAG_OWN_SNAPSHOT) != 0;
 }
 
+/* Whether a scan of paxoskv.kv is restricted to that partition. */
+extern bool scans_partition(const RelOptInfo *relation, const char *partition);
 extern void plain_reads_note_scan(const RelOptInfo *relation, RangeTblEntry *entry);
 /* Waits as paxoskv.read_consistency requires, if the query reads keys.  Returns the flags for the executor. */
 extern int plain_reads_start(QueryDesc *query, int flags);

@@ -6,20 +6,22 @@
  * asked for.  Rows, errors and rights are the same: the function is looked up and the right to execute it checked as
  * for any call, its arguments are evaluated once, and a join that wants the rows again gets the same ones.
  *
+ * The node also skips what the rest of the query would discard (range_window.c).
+ *
  * Not for UPDATE, DELETE, MERGE and FOR UPDATE, which may have to join a row again by itself (EvalPlanQual), nor WITH
  * ORDINALITY or ROWS FROM: there the functions are called as any others.
  */
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "catalog/pg_collation.h"
-#include "catalog/pg_operator.h"
 #include "executor/executor.h"
 #include "funcapi.h"
 #include "nodes/bitmapset.h"
 #include "nodes/extensible.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
+#include "optimizer/clauses.h"
+#include "optimizer/cost.h"
 #include "optimizer/optimizer.h"
 #include "optimizer/pathnode.h"
 #include "optimizer/paths.h"
@@ -32,8 +34,17 @@
 #include "store/api/range.h"
 #include "store/api/result.h"
 #include "store/planner/planner.h"
+#include "store/planner/range_window.h"
+#include "store/shards/state/state.h"
 
 /* ---------------------------------------------------------------- execution */
+
+/* The items of a plan's custom_private.  Its custom_exprs are the call, and then the window's expressions. */
+enum
+{
+	PRIVATE_WHOLE_ROW,
+	PRIVATE_WINDOW
+};
 
 typedef struct RowScanState
 {
@@ -46,6 +57,9 @@ typedef struct RowScanState
 	TupleDesc row_type;        /* where whole rows are wanted, too */
 	MemoryContext memory;      /* of "scan" */
 	RowScan *scan;             /* NULL: not called yet */
+	WindowState window;
+	bool is_positioned;
+	bool has_returned_row; /* since then */
 } RowScanState;
 
 static const RowFunction *find_function(PGFunction function)
@@ -83,7 +97,9 @@ static void begin_row_scan(CustomScanState *node, EState *estate, int flags)
 	state->read_query = function->read_query;
 	(void) note_parameters((Node *) call, state);
 	state->n_columns = list_length(plan->custom_scan_tlist);
-	if (linitial_int(plan->custom_private))
+	range_window_begin(&state->window, list_nth(plan->custom_private, PRIVATE_WINDOW),
+					   list_copy_tail(plan->custom_exprs, 1), &node->ss.ps);
+	if (boolVal(list_nth(plan->custom_private, PRIVATE_WHOLE_ROW)))
 	{
 		state->n_columns--;
 		state->row_type = lookup_rowtype_tupdesc_copy(exprType((Node *) call), -1);
@@ -93,7 +109,7 @@ static void begin_row_scan(CustomScanState *node, EState *estate, int flags)
 	state->memory = AllocSetContextCreate(estate->es_query_cxt, "paxoskv rows", ALLOCSET_DEFAULT_SIZES);
 }
 
-static void call_function(RowScanState *state)
+static void call_function(RowScanState *state, RowWindow window)
 {
 	FunctionCallInfo call = state->call->fcinfo;
 	MemoryContext caller = MemoryContextSwitchTo(state->memory);
@@ -106,7 +122,7 @@ static void call_function(RowScanState *state)
 			ExecEvalExpr(lfirst(cell), state->custom.ss.ps.ps_ExprContext, &call->args[i].isnull);
 		i++;
 	}
-	state->scan = row_scan_begin(call, state->read_query);
+	state->scan = row_scan_begin(call, state->read_query, window);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -130,9 +146,17 @@ static TupleTableSlot *next_row(ScanState *node)
 	bool found;
 
 	ExecClearTuple(slot);
-	if (state->scan == NULL)
-		call_function(state);
 	caller = MemoryContextSwitchTo(node->ps.ps_ExprContext->ecxt_per_tuple_memory);
+	if (!state->is_positioned)
+	{
+		RowWindow window = range_window_evaluate(&state->window, node->ps.ps_ExprContext);
+
+		if (state->scan == NULL)
+			call_function(state, window);
+		else
+			row_scan_restart(state->scan, window);
+		state->is_positioned = true;
+	}
 	found = row_scan_next(state->scan, slot->tts_values, slot->tts_isnull);
 	for (int i = KEY_VALUE_COLUMNS; i < state->n_columns; i++)
 		slot->tts_isnull[i] = true;
@@ -158,6 +182,11 @@ static bool recheck_row(ScanState *node, TupleTableSlot *slot)
 
 static TupleTableSlot *execute_row_scan(CustomScanState *node)
 {
+	RowScanState *state = (RowScanState *) node;
+
+	if (state->has_returned_row && state->window.needs_one_row)
+		return NULL;
+	state->has_returned_row = true;
 	return ExecScan(&node->ss, next_row, recheck_row);
 }
 
@@ -182,8 +211,7 @@ static void rescan_rows(CustomScanState *node)
 
 	if ((state->depends_on_any && changed != NULL) || bms_overlap(changed, state->parameters))
 		end_call(state);
-	else if (state->scan != NULL)
-		row_scan_restart(state->scan);
+	state->is_positioned = state->has_returned_row = false;
 	ExecScanReScan(&node->ss);
 }
 
@@ -208,6 +236,11 @@ static Node *make_scan_state(CustomScan *plan)
 /* By function, so that EXPLAIN shows its name. */
 static CustomScanMethods scan_methods[ROW_FUNCTIONS];
 
+static FuncExpr *call_of(const RangeTblEntry *entry)
+{
+	return (FuncExpr *) linitial_node(RangeTblFunction, entry->functions)->funcexpr;
+}
+
 /* Which of row_functions the only function of a FROM item is, -1 for none that can be planned here. */
 static int plannable_function(PlannerInfo *root, const RangeTblEntry *entry)
 {
@@ -220,7 +253,7 @@ static int plannable_function(PlannerInfo *root, const RangeTblEntry *entry)
 	if (root->rowMarks != NIL ||
 		(root->parse->commandType != CMD_SELECT && root->parse->commandType != CMD_INSERT))
 		return -1;
-	call = (FuncExpr *) linitial_node(RangeTblFunction, entry->functions)->funcexpr;
+	call = call_of(entry);
 	if (!IsA(call, FuncExpr) || !call->funcretset)
 		return -1;
 	name = get_func_name(call->funcid);
@@ -237,7 +270,16 @@ static int plannable_function(PlannerInfo *root, const RangeTblEntry *entry)
 
 static Oid row_type(const RangeTblEntry *entry)
 {
-	return exprType(linitial_node(RangeTblFunction, entry->functions)->funcexpr);
+	return exprType((Node *) call_of(entry));
+}
+
+/* max_rows counts from the start of the whole range. */
+static bool may_have_window(const RangeTblEntry *entry, int function)
+{
+	int position = row_functions[function].max_rows_argument;
+	const Const *max_rows = position >= 0 ? list_nth(call_of(entry)->args, position) : NULL;
+
+	return max_rows != NULL && IsA(max_rows, Const) && max_rows->constisnull;
 }
 
 /* Whether the type has the columns that the extension made; if not, a call finds out what to do about it. */
@@ -287,41 +329,48 @@ static Plan *plan_row_scan(PlannerInfo *root, RelOptInfo *relation, CustomPath *
 {
 	RangeTblEntry *entry = planner_rt_fetch(relation->relid, root);
 	CustomScan *plan = makeNode(CustomScan);
+	int function = linitial_int(path->custom_private);
+	List *window = NIL;
 	bool with_whole_row;
 
 	plan->scan.plan.targetlist = targets;
 	plan->scan.plan.qual = extract_actual_clauses(clauses, false);
 	plan->scan.scanrelid = 0; /* it reads no table that the range table knows */
 	plan->flags = path->flags;
-	plan->custom_exprs = list_make1(linitial_node(RangeTblFunction, entry->functions)->funcexpr);
+	plan->custom_exprs = list_make1(call_of(entry));
+	if (may_have_window(entry, function))
+		window = range_window_plan(root, relation, clauses, &plan->custom_exprs);
 	/* Not "targets", which the planner may yet replace. */
 	with_whole_row = wants_whole_row(relation->relid, relation->reltarget->exprs, plan->scan.plan.qual);
 	plan->custom_scan_tlist = scan_targets(entry, relation->relid, with_whole_row);
-	plan->custom_private = list_make1_int(with_whole_row);
-	plan->methods = &scan_methods[linitial_int(path->custom_private)];
+	plan->custom_private = list_make2(makeBoolean(with_whole_row), window);
+	plan->methods = &scan_methods[function];
 	return &plan->scan.plan;
 }
 
 static const CustomPathMethods path_methods = {.CustomName = "paxoskv rows", .PlanCustomPath = plan_row_scan};
 
-/* The rows come in bytewise order, so a query that asks for that needs no sort, and its LIMIT ends the scan early. */
-static List *useful_order(PlannerInfo *root, RelOptInfo *relation)
+/*
+ * Offers to look up the key for each row of other relations.  Nobody knows how many rows the function has, and this way a join costs no more
+ * than its other side.  Rows of another shard are fetched at once, and cannot be looked up.
+ */
+static void add_lookup_paths(PlannerInfo *root, RelOptInfo *relation, const CustomPath *whole)
 {
-	Node *sorted;
-	SortGroupClause *first;
+	ListCell *cell;
 
-	if (root->parse->sortClause == NIL || bms_membership(root->all_baserels) != BMS_SINGLETON)
-		return NIL;
-	first = linitial(root->parse->sortClause);
-	sorted = get_sortgroupclause_expr(first, root->processed_tlist);
-	if (first->sortop != TextLessOperator || exprCollation(sorted) != C_COLLATION_OID)
-		return NIL;
-	if (IsA(sorted, RelabelType))
-		sorted = (Node *) ((RelabelType *) sorted)->arg;
-	if (!IsA(sorted, Var) || ((Var *) sorted)->varno != (int) relation->relid ||
-		((Var *) sorted)->varattno != KV_KEY)
-		return NIL;
-	return make_pathkeys_for_sortclauses(root, list_make1(first), root->processed_tlist);
+	if (shards_use() == SHARDS_PRESENT || !bms_is_empty(relation->lateral_relids))
+		return;
+	foreach (cell, range_window_join_conditions(root, relation))
+	{
+		Relids others = bms_difference(lfirst_node(RestrictInfo, cell)->clause_relids, relation->relids);
+		CustomPath *path = memcpy(palloc(sizeof(*path)), whole, sizeof(*path));
+
+		path->path.param_info = get_baserel_parampathinfo(root, relation, others);
+		path->path.rows = 1;
+		path->path.startup_cost = 0;
+		path->path.total_cost = cpu_operator_cost;
+		add_path(relation, &path->path);
+	}
 }
 
 void range_scan_replace_path(PlannerInfo *root, RelOptInfo *relation, RangeTblEntry *entry)
@@ -339,11 +388,13 @@ void range_scan_replace_path(PlannerInfo *root, RelOptInfo *relation, RangeTblEn
 	path->path = *usual;
 	path->path.type = T_CustomPath;
 	path->path.pathtype = T_CustomScan;
-	path->path.pathkeys = useful_order(root, relation);
+	path->path.pathkeys = range_window_order(root, relation, may_have_window(entry, function));
 	path->flags = CUSTOMPATH_SUPPORT_PROJECTION;
 	path->custom_private = list_make1_int(function);
 	path->methods = &path_methods;
 	relation->pathlist = list_make1(path);
+	if (may_have_window(entry, function) && !contain_subplans((Node *) call_of(entry)))
+		add_lookup_paths(root, relation, path);
 }
 
 void range_scan_register(void)

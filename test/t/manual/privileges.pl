@@ -46,7 +46,7 @@ for my $column ('key', 'value')
 	my $notices = as(paxoskv_reader => "$spy SELECT FROM paxoskv.data WHERE $column OPERATOR(pg_temp.===) 'x'")->{err};
 	ok($notices =~ /saw / && $notices !~ /hidden/, "a reader's operator sees no $column of another partition, in rows or in statistics");
 }
-like(as(paxoskv_reader => q{EXPLAIN SELECT * FROM paxoskv.data WHERE key LIKE 'flags/123%'})->{out}, qr/Index Cond: .*key ~>=~/,
+like(as(paxoskv_reader => q{EXPLAIN SELECT * FROM paxoskv.data WHERE key LIKE 'flags/123%'})->{out}, qr/Index Cond: .*key >=/,
 	'a prefix search through the view uses the index');
 like(as(paxoskv_reader => q{EXPLAIN SELECT * FROM generate_series(1, 2) AS i JOIN paxoskv.data ON key = 'flags/' || i})->{out}, qr/Index Cond: .*key = /,
 	'... and so does a join');

@@ -51,7 +51,7 @@ function pageQuery(sharded) {
 function foldersQuery(sharded) {
 	return `WITH RECURSIVE f (folder, next, steps) AS (
 			SELECT NULL::text, $2::text, 0 UNION ALL
-			SELECT $2 || s.name || '/', coalesce($2 || s.name || '0', k.key || chr(1)), steps + 1
+			SELECT $2 || s.name || '/' COLLATE "default", coalesce($2 || s.name || '0', k.key || chr(1)) COLLATE "default", steps + 1
 			FROM f, LATERAL ${firstKeys("f.next", 1, sharded && "local")} AS k,
 				substring(substr(k.key, length($2) + 1) FROM '^([^/]*)/') AS s (name)
 			WHERE steps < ${FOLDER_STEPS})
@@ -61,7 +61,7 @@ function foldersQuery(sharded) {
 // This skips through the index too.
 const PARTITIONS = `WITH RECURSIVE p (name) AS (
 		SELECT ''::text UNION ALL
-		SELECT (SELECT partition FROM paxoskv.kv WHERE partition ~>~ p.name ORDER BY partition USING ~<~ LIMIT 1)
+		SELECT (SELECT partition FROM paxoskv.kv WHERE partition ~>~ p.name ORDER BY partition USING ~<~ LIMIT 1) COLLATE "default"
 		FROM p WHERE name IS NOT NULL)
 	SELECT name FROM p WHERE name <> '' AND name NOT LIKE 'paxoskv:%' LIMIT 200`;
 const PARTITIONS_OF_SHARDS = "SELECT DISTINCT partition AS name FROM paxoskv.ranges ORDER BY name LIMIT 200";

@@ -1,0 +1,105 @@
+-- Queries read about as many pages as their answers need, and give what an ordinary table would.
+
+SELECT count(paxos_batch(keys, keys)) FROM (
+	SELECT array_agg('q/' || 100000 + i) AS keys FROM generate_series(0, 19999) AS i GROUP BY i / 5000) AS batches;
+SELECT paxos_batch('{q/B,q/a,q/é,q/,r}', '{1,2,3,4,5}') > 0 AS written;
+CREATE TEMP TABLE plain AS SELECT key, value FROM paxos_prefix('q/');
+CREATE TEMP TABLE orders (id integer PRIMARY KEY, flag text);
+INSERT INTO orders SELECT i, 'q/' || 100000 + i FROM generate_series(0, 20009) AS i;
+CREATE INDEX ON orders (flag);
+VACUUM ANALYZE paxoskv.kv, orders;
+CREATE TEMP VIEW by_view AS SELECT key, value FROM paxoskv.data WHERE key LIKE 'q/%';
+CREATE TEMP VIEW by_prefix AS SELECT key, value FROM paxos_prefix('q/');
+CREATE TEMP VIEW by_range AS SELECT key, value FROM paxos_range('q/', 'q0');
+
+-- The pages of a query's second run.
+CREATE FUNCTION pg_temp.pages(query text) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+	plan jsonb;
+BEGIN
+	EXECUTE query;
+	EXECUTE 'EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ' || query INTO plan;
+	RETURN (SELECT sum(value::bigint) FROM jsonb_each_text(plan -> 0 -> 'Plan') WHERE key ~ '^(Shared|Local) (Hit|Read) Blocks');
+END
+$$;
+CREATE FUNCTION pg_temp.answer(query text) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+	answer text;
+BEGIN
+	EXECUTE 'SELECT array_agg(q)::text FROM (' || query || ') AS q' INTO answer;
+	RETURN answer;
+END
+$$;
+
+CREATE TEMP TABLE queries (is_cheap boolean, query text);
+INSERT INTO queries VALUES
+	(true, $$SELECT * FROM %s WHERE key > 'q/110000' ORDER BY key LIMIT 10$$),
+	(true, $$SELECT * FROM %s WHERE 'q/110000' > key ORDER BY key DESC LIMIT 10 OFFSET 2$$),
+	(true, $$SELECT * FROM %s WHERE key BETWEEN 'q/110000' AND 'q/110005' AND key < 'q/12' AND key >= 'q/1' ORDER BY key$$),
+	(true, $$SELECT * FROM %s WHERE key ~>=~ 'q/110000' AND key ~<~ 'q/12' ORDER BY key USING ~<~ LIMIT 10$$),
+	(true, $$SELECT * FROM %s WHERE key ~<=~ 'q/110000' ORDER BY key USING ~>~ LIMIT 10$$),
+	(true, $$SELECT * FROM %s WHERE key = 'q/110000' COLLATE "default"$$),
+	(true, $$SELECT * FROM %s WHERE key > (SELECT NULL::text)$$),
+	(true, $$SELECT * FROM %s ORDER BY key DESC LIMIT 5$$),
+	(true, $$SELECT max(key) FROM %s$$),
+	(true, $$SELECT min(key), min(key) || '!' FROM %s WHERE key > 'q/110000' AND value LIKE '%%7'$$),
+	(true, $$SELECT id, value FROM orders JOIN %s ON key = flag WHERE id BETWEEN 19995 AND 20005 ORDER BY id$$),
+	(true, $$SELECT id, value FROM orders LEFT JOIN %s ON key = flag WHERE id BETWEEN 19995 AND 20005 ORDER BY id$$),
+	(true, $$SELECT id, (SELECT max(key) FROM %s WHERE key < flag) FROM orders WHERE id < 4 ORDER BY id$$),
+	(true, $$SELECT id FROM (SELECT key FROM %s ORDER BY key LIMIT 5) AS k JOIN orders ON flag = key ORDER BY id$$),
+	(true, $$SELECT id FROM orders WHERE flag = (SELECT min(key) FROM %s WHERE key > 'q/110000')$$),
+	(true, $$SELECT id FROM orders WHERE flag = ANY (ARRAY(SELECT key FROM %s ORDER BY key LIMIT 3)) ORDER BY id$$),
+	(true, $$SELECT id FROM (SELECT key FROM %s ORDER BY key LIMIT 3) AS k JOIN orders ON flag = key OR flag = key || '0' ORDER BY id$$),
+	(false, $$SELECT max(key), min(key), count(*) FROM %s$$),
+	(false, $$SELECT max(key) FILTER (WHERE value LIKE '%%7') FROM %s$$),
+	(false, $$SELECT max(key) FROM %s HAVING count(*) > 1$$),
+	(false, $$SELECT max(key) FROM %s GROUP BY length(key) ORDER BY 1$$),
+	(false, $$SELECT key FROM %s WHERE key > value ORDER BY key$$),
+	(false, $$SELECT key FROM %s ORDER BY key COLLATE "default" DESC LIMIT 4$$);
+
+-- This lists the queries that are wrong or expensive.
+SELECT format(query, source) AS query
+FROM queries, unnest('{by_view,by_prefix,by_range}'::text[]) AS source
+WHERE pg_temp.answer(format(query, source)) IS DISTINCT FROM pg_temp.answer(format(query, 'plain'))
+	OR is_cheap AND pg_temp.pages(format(query, source)) > 80;
+
+SELECT pg_temp.answer(query), pg_temp.pages(query) < 80 AS is_cheap
+FROM format($$SELECT key FROM paxoskv.data WHERE key ~>=~ 'q/110000' AND key ~<~ 'q/110001' OR key ~>~ 'q/b' ORDER BY key$$) AS query;
+
+-- A window function gets the rows in ascending order.
+SELECT key, row_number() OVER () FROM paxos_range('q/110000', 'q/110002') ORDER BY key DESC;
+
+-- max_rows counts before the query's conditions.
+SELECT max(key), count(*) FROM paxos_prefix('q/', 3) WHERE key > 'q/100000';
+SELECT key FROM paxos_prefix('q/', 3) ORDER BY key DESC LIMIT 1;
+
+-- A transaction's own writes take part.
+BEGIN;
+SET LOCAL paxoskv.in_transaction = 'join';
+SELECT paxos_put('q/110000x', 'own'), paxos_delete('q/109999'), paxos_delete('q/é'), paxos_put('q/b', 'own');
+INSERT INTO plain VALUES ('q/110000x', 'own'), ('q/b', 'own');
+DELETE FROM plain WHERE key IN ('q/109999', 'q/é');
+SELECT query FROM queries WHERE pg_temp.answer(format(query, 'by_prefix')) IS DISTINCT FROM pg_temp.answer(format(query, 'plain'));
+ROLLBACK;
+SELECT paxos_delete_prefix('q/'), paxos_delete('r');
+
+-- One lease or lock among many.
+SELECT count(paxos_lease_lock(paxos_lease('1 hour'), 'lock ' || i)) FROM generate_series(1, 300) AS i;
+SELECT lease FROM paxoskv.locks WHERE name = 'lock 15' \gset
+ANALYZE paxoskv.kv;
+SELECT pg_temp.answer(query), pg_temp.pages(query) < 30 AS is_cheap FROM (VALUES
+	('SELECT ttl FROM paxoskv.leases WHERE lease = ' || :lease),
+	('SELECT ttl FROM paxoskv.leases WHERE lease = 1'),
+	($$SELECT name, held FROM paxoskv.locks WHERE name = 'lock 15'$$)) AS q (query);
+SELECT count(paxos_end_lease(lease)) FROM paxoskv.leases WHERE ttl = '1 hour';
+
+-- Earlier versions, among many.
+SELECT paxos_keep_history('versions/', '1 hour') > 0 AS kept;
+SELECT (array_agg(paxos_batch('{versions/a,versions/b}', ARRAY[i, i]::text[])))[150] AS revision FROM generate_series(1, 300) AS i \gset
+SELECT changed_at FROM paxos_history('versions/a') WHERE revision = :revision \gset
+SELECT pg_temp.answer(query), pg_temp.pages(query) < 100 AS is_cheap FROM (VALUES
+	(format($$SELECT key, value FROM paxos_as_of(%s, prefix => 'versions/')$$, :revision)),
+	(format($$SELECT key, value FROM paxos_as_of_time(%L, prefix => 'versions/')$$, :'changed_at'))) AS q (query);
+SELECT paxos_put('versions/c', 'new') > 0 AS written;
+SELECT key, value FROM paxos_as_of_time(clock_timestamp(), prefix => 'versions/');
+SELECT paxos_keep_history('versions/', NULL) > 0 AS dropped, paxos_delete_prefix('versions/');

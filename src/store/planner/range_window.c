@@ -1,0 +1,244 @@
+/*
+ * range_window.c - finds the part of a range that a query needs: its conditions on the key, its direction, and its LIMIT.
+ *
+ * The conditions stay in the plan as filters, so a window only has to contain the rows that pass them.
+ */
+#include "postgres.h"
+
+#include "access/stratnum.h"
+#include "catalog/pg_collation.h"
+#include "executor/executor.h"
+#include "nodes/nodeFuncs.h"
+#include "optimizer/clauses.h"
+#include "optimizer/optimizer.h"
+#include "optimizer/paths.h"
+#include "optimizer/restrictinfo.h"
+#include "utils/fmgroids.h"
+
+#include "store/planner/planner.h"
+#include "store/planner/range_window.h"
+
+/* The value of a LIMIT or an OFFSET. */
+#define USE_AS_ROW_COUNT 0
+
+/* A description is a list of integers, which ends with the use of each expression. */
+enum
+{
+	DESCRIBES_BACKWARD,
+	DESCRIBES_ONE_ROW,
+	DESCRIBES_USES
+};
+
+/* ---------------------------------------------------------------- planning */
+
+static bool is_key(const RelOptInfo *relation, const Node *node)
+{
+	while (IsA(node, RelabelType))
+		node = (const Node *) ((const RelabelType *) node)->arg;
+	return IsA(node, Var) && ((const Var *) node)->varno == (int) relation->relid &&
+		   ((const Var *) node)->varattno == KV_KEY;
+}
+
+static bool is_only_relation(const PlannerInfo *root, const RelOptInfo *relation)
+{
+	return bms_equal(root->all_baserels, relation->relids);
+}
+
+/* Returns the strategy of the operator by which the query sorts the keys, or 0.  A window function sees the rows before they are sorted. */
+static int sort_strategy(const PlannerInfo *root, const RelOptInfo *relation)
+{
+	SortGroupClause *first;
+	Node *sorted;
+
+	if (root->parse->sortClause == NIL || root->parse->hasWindowFuncs || !is_only_relation(root, relation))
+		return 0;
+	first = linitial(root->parse->sortClause);
+	sorted = get_sortgroupclause_expr(first, root->processed_tlist);
+	return is_key(relation, sorted) ? bytewise_strategy(first->sortop, exprCollation(sorted)) : 0;
+}
+
+List *range_window_order(PlannerInfo *root, const RelOptInfo *relation, bool may_go_backward)
+{
+	int strategy = sort_strategy(root, relation);
+
+	if (strategy == 0 || (strategy == BTGreaterStrategyNumber && !may_go_backward))
+		return NIL;
+	return make_pathkeys_for_sortclauses(root, list_make1(linitial(root->parse->sortClause)),
+										 root->processed_tlist);
+}
+
+/* Whether all that the query computes from the rows is this aggregate of the key. */
+static bool only_aggregates(const PlannerInfo *root, const RelOptInfo *relation, Oid function)
+{
+	const Query *query = root->parse;
+	ListCell *cell;
+
+	if (!query->hasAggs || query->groupClause != NIL || query->groupingSets != NIL ||
+		!is_only_relation(root, relation))
+		return false;
+	foreach (cell,
+			 pull_var_clause((Node *) list_make2(root->processed_tlist, query->havingQual),
+							 PVC_INCLUDE_AGGREGATES | PVC_RECURSE_WINDOWFUNCS | PVC_INCLUDE_PLACEHOLDERS))
+	{
+		const Aggref *aggregate = lfirst(cell);
+
+		if (!IsA(aggregate, Aggref) || aggregate->aggfnoid != function || aggregate->aggfilter != NULL ||
+			aggregate->inputcollid != C_COLLATION_OID ||
+			!is_key(relation, (Node *) linitial_node(TargetEntry, aggregate->args)->expr))
+			return false;
+	}
+	return true;
+}
+
+static bool is_independent(const RelOptInfo *relation, Node *value, Relids relations)
+{
+	return !bms_overlap(relations, relation->relids) && !contain_volatile_functions(value);
+}
+
+/* Returns the strategy of a condition "key operator value", and sets the value.  For any other condition, it returns 0. */
+static int find_bound(const RelOptInfo *relation, const RestrictInfo *condition, Node **value)
+{
+	const OpExpr *clause = (const OpExpr *) condition->clause;
+	int strategy;
+
+	if (!IsA(clause, OpExpr) || (strategy = bytewise_strategy(clause->opno, clause->inputcollid)) == 0)
+		return 0;
+	*value = lsecond(clause->args);
+	if (is_key(relation, linitial(clause->args)) && is_independent(relation, *value, condition->right_relids))
+		return strategy;
+	*value = linitial(clause->args);
+	if (is_key(relation, lsecond(clause->args)) && is_independent(relation, *value, condition->left_relids))
+		return BTMaxStrategyNumber + 1 - strategy;
+	return 0;
+}
+
+static bool is_key_member(PlannerInfo *root, RelOptInfo *relation, EquivalenceClass *class,
+						  EquivalenceMember *member, void *unused)
+{
+	return is_key(relation, (Node *) member->em_expr);
+}
+
+List *range_window_join_conditions(PlannerInfo *root, RelOptInfo *relation)
+{
+	List *candidates = relation->joininfo;
+	List *conditions = NIL;
+	ListCell *cell;
+	Node *value;
+
+	if (relation->has_eclass_joins)
+		candidates = list_concat_copy(
+			candidates, generate_implied_equalities_for_column(root, relation, is_key_member, NULL,
+															   relation->lateral_referencers));
+	foreach (cell, candidates)
+		if (join_clause_is_movable_to(lfirst(cell), relation) &&
+			find_bound(relation, lfirst(cell), &value) == BTEqualStrategyNumber)
+			conditions = lappend(conditions, lfirst(cell));
+	return conditions;
+}
+
+/* Whether the LIMIT counts the scan's rows, in their order. */
+static bool limits_scan(const PlannerInfo *root, const RelOptInfo *relation)
+{
+	const Query *query = root->parse;
+
+	return query->limitCount != NULL && is_only_relation(root, relation) && !query->hasAggs &&
+		   !query->hasWindowFuncs && !query->hasTargetSRFs && query->groupClause == NIL &&
+		   query->groupingSets == NIL && query->distinctClause == NIL && !root->hasHavingQual &&
+		   (query->sortClause == NIL || sort_strategy(root, relation) != 0) &&
+		   !contain_volatile_functions((Node *) list_make2(query->limitCount, query->limitOffset));
+}
+
+List *range_window_plan(PlannerInfo *root, const RelOptInfo *relation, const List *conditions,
+						List **expressions)
+{
+	bool wants_last = only_aggregates(root, relation, F_MAX_TEXT);
+	bool needs_one_row = wants_last || only_aggregates(root, relation, F_MIN_TEXT);
+	List *description =
+		list_make2_int(wants_last || sort_strategy(root, relation) == BTGreaterStrategyNumber, needs_one_row);
+	bool has_filter = false;
+	ListCell *cell;
+
+	foreach (cell, conditions)
+	{
+		Node *value;
+		int strategy = find_bound(relation, lfirst(cell), &value);
+
+		has_filter |= strategy == 0;
+		if (strategy == 0)
+			continue;
+		description = lappend_int(description, strategy);
+		*expressions = lappend(*expressions, value);
+	}
+	if (has_filter || !limits_scan(root, relation))
+		return description;
+	foreach (cell, list_make2(root->parse->limitCount, root->parse->limitOffset))
+		if (lfirst(cell) != NULL)
+		{
+			description = lappend_int(description, USE_AS_ROW_COUNT);
+			*expressions = lappend(*expressions, lfirst(cell));
+		}
+	return description;
+}
+
+/* ---------------------------------------------------------------- execution */
+
+static bool may_change(Node *node, void *unused)
+{
+	if (node == NULL)
+		return false;
+	return (IsA(node, Param) && ((Param *) node)->paramkind == PARAM_EXEC) || IsA(node, SubPlan) ||
+		   expression_tree_walker(node, may_change, NULL);
+}
+
+void range_window_begin(WindowState *state, const List *description, List *expressions, PlanState *node)
+{
+	if (description == NIL)
+		return;
+	*state = (WindowState){.uses = list_copy_tail(description, DESCRIBES_USES),
+						   .expressions = ExecInitExprList(expressions, node),
+						   .is_backward = list_nth_int(description, DESCRIBES_BACKWARD),
+						   .is_final = !may_change((Node *) expressions, NULL),
+						   .needs_one_row = list_nth_int(description, DESCRIBES_ONE_ROW)};
+}
+
+static void narrow_window(RowWindow *window, int strategy, TextArgument value)
+{
+	KeyRange key = key_range_of_key("", 0, value.data, value.length);
+	TextArgument next = {key.end, key.end_length};
+	TextArgument start = strategy == BTGreaterStrategyNumber ? next : value;
+	TextArgument end = strategy == BTLessStrategyNumber ? value : next;
+
+	if (strategy >= BTEqualStrategyNumber &&
+		(window->start.data == NULL ||
+		 compare_bytes(start.data, start.length, window->start.data, window->start.length) > 0))
+		window->start = start;
+	if (strategy <= BTEqualStrategyNumber &&
+		(window->end.data == NULL ||
+		 compare_bytes(end.data, end.length, window->end.data, window->end.length) < 0))
+		window->end = end;
+}
+
+RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
+{
+	RowWindow window = {.is_backward = state->is_backward, .is_final = state->is_final};
+	bool is_limited = list_member_int(state->uses, USE_AS_ROW_COUNT);
+	ListCell *use;
+	ListCell *expression;
+
+	forboth(use, state->uses, expression, state->expressions)
+	{
+		bool is_null;
+		Datum value = ExecEvalExpr(lfirst(expression), context, &is_null);
+
+		if (lfirst_int(use) != USE_AS_ROW_COUNT)
+			narrow_window(&window, is_null ? BTLessStrategyNumber : lfirst_int(use),
+						  is_null ? (TextArgument){"", 0} : sql_text_of_datum(value));
+		else if (is_null || DatumGetUInt64(value) > PG_INT32_MAX)
+			is_limited = false;
+		else
+			window.max_rows += DatumGetUInt64(value);
+	}
+	if (!is_limited)
+		window.max_rows = PG_UINT64_MAX;
+	return window;
+}
