@@ -107,7 +107,8 @@ static List *set_collation(List *views, Oid relation, AttrNumber column, Oid col
 	if (!OidIsValid(collation))
 		ereport(ERROR, (errcode(ERRCODE_INDETERMINATE_COLLATION),
 						errmsg("could not determine which collation to use for view column \"%s\"",
-							   NameStr(attribute->attname))));
+							   NameStr(attribute->attname)),
+						errhint("Add a COLLATE clause to the view, and update the extension again.")));
 	find_composite_type_dependencies(get_rel_type_id(relation), NULL, get_rel_name(relation));
 	attribute->attcollation = collation;
 	attributes = table_open(AttributeRelationId, RowExclusiveLock);

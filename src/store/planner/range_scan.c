@@ -35,7 +35,7 @@
 #include "store/api/result.h"
 #include "store/planner/planner.h"
 #include "store/planner/range_window.h"
-#include "store/shards/state/state.h"
+#include "store/shared/shmem.h"
 
 /* ---------------------------------------------------------------- execution */
 
@@ -358,7 +358,8 @@ static void add_lookup_paths(PlannerInfo *root, RelOptInfo *relation, const Cust
 {
 	ListCell *cell;
 
-	if (shards_use() == SHARDS_PRESENT || !bms_is_empty(relation->lateral_relids))
+	if (paxos_shared == NULL || pg_atomic_read_u32(&paxos_shared->shards.use) == SHARDS_PRESENT ||
+		!bms_is_empty(relation->lateral_relids))
 		return;
 	foreach (cell, range_window_join_conditions(root, relation))
 	{
