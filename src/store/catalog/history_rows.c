@@ -302,12 +302,19 @@ static bool is_next_of_key(const Walk *walk, const char *key, uint32 key_length)
 		   compare_bytes(walk->next->change.key, walk->next->change.key_length, key, key_length) == 0;
 }
 
-/* Passes the key's records through that revision. */
+static bool is_next_through(const Walk *walk, const char *key, uint32 key_length, uint64 revision)
+{
+	return is_next_of_key(walk, key, key_length) && walk->next->change.revision <= revision;
+}
+
+/* Passes the key's records through that revision.  Many keys have only one, and a step costs much less than a seek. */
 static void skip_records(Walk *walk, const char *key, uint32 key_length, uint64 revision)
 {
 	StringInfo name;
 
-	if (!is_next_of_key(walk, key, key_length) || walk->next->change.revision > revision)
+	if (is_next_through(walk, key, key_length, revision))
+		read_next_record(walk);
+	if (!is_next_through(walk, key, key_length, revision))
 		return;
 	name = record_name(walk->keys->partition, walk->keys->partition_length, key, key_length, revision + 1);
 	kv_scan_seek(&walk->records, name->data, (uint32) name->len);
