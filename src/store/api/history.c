@@ -114,7 +114,7 @@ static void give_change(const KeyChange *change, void *argument)
 static void give_changes(HistoryRead *read, const KeptHistory *kept)
 {
 	read->dates = read_dates(read, kept);
-	history_walk(&read->keys, 0, HISTORY_END, give_change, read);
+	history_walk(&read->keys, 0, HISTORY_END, ALL_KEYS, give_change, read);
 }
 
 /* ---------------------------------------------------------------- paxos_as_of() and paxos_as_of_time() */
@@ -166,7 +166,7 @@ static bool give_versions(HistoryRead *read, bool is_covered)
 	if (!read->is_one_key)
 	{
 		if (is_covered)
-			history_walk(&read->keys, read->revision, read->revision, give_version, read);
+			history_walk(&read->keys, read->revision, read->revision, ALL_KEYS, give_version, read);
 		return is_covered;
 	}
 	change.after = history_version_at(&read->keys, read->revision, is_covered ? NULL : &is_covered);

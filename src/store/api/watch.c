@@ -269,6 +269,8 @@ static bool recall_rows(WatchAnswer *answer)
 	Oid operators[] = {Int8LessOperator, TextLessOperator};
 	Oid collations[] = {InvalidOid, C_COLLATION_OID};
 	bool nulls_first[] = {false, false};
+	/* K13: every change after the floor has a record, unless the key has come from another shard.  Only its row shows that gap. */
+	HistoryScope scope = shard_state() == NULL ? RECORDED_KEYS : ALL_KEYS;
 
 	if (!has_history_after(watch, recall.after))
 		return false;
@@ -276,7 +278,7 @@ static bool recall_rows(WatchAnswer *answer)
 	recall.sort = tuplesort_begin_heap(watch->result->setDesc, lengthof(columns), columns, operators,
 									   collations, nulls_first, work_mem, NULL, TUPLESORT_NONE);
 	for (int i = 0; i < watch->keys.n_prefixes; i++)
-		history_walk(&watch->ranges[i], recall.after, HISTORY_END, sort_change, &recall);
+		history_walk(&watch->ranges[i], recall.after, HISTORY_END, scope, sort_change, &recall);
 	tuplesort_performsort(recall.sort);
 	while (!recall.has_gap && tuplesort_gettupleslot(recall.sort, true, false, recall.slot, NULL) &&
 		   watch_answer_recall(answer, row_of_slot(recall.slot)))

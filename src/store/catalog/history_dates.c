@@ -142,11 +142,11 @@ static void read_stored_dates(HistoryDates *dates, const KeyRange *keys, bool ha
 
 	if (!has_shards && known.subject != NULL && strcmp(known.subject, subject) == 0)
 	{
-		history_walk(keys, 0, floor, add_change, dates);
+		history_walk(keys, 0, floor, ALL_KEYS, add_change, dates);
 		sort_and_merge(dates);
 		from = add_known(dates, floor);
 	}
-	history_walk(keys, from, HISTORY_END, add_change, dates);
+	history_walk(keys, from, HISTORY_END, ALL_KEYS, add_change, dates);
 	sort_and_merge(dates);
 	if (!has_shards)
 		remember(dates, subject);

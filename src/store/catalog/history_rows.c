@@ -365,7 +365,7 @@ static void begin_walk(Walk *walk, const KeyRange *keys, const KeyRange *records
 	read_next_record(walk);
 }
 
-void history_walk(const KeyRange *keys, uint64 from, uint64 through,
+void history_walk(const KeyRange *keys, uint64 from, uint64 through, HistoryScope scope,
 				  void (*visit)(const KeyChange *change, void *argument), void *argument)
 {
 	Walk walk = {.visit = visit, .argument = argument, .keys = keys, .from = from, .through = through};
@@ -375,18 +375,23 @@ void history_walk(const KeyRange *keys, uint64 from, uint64 through,
 
 	begin_walk(&walk, keys, &records);
 	kv_scan_begin(&rows, keys, GetActiveSnapshot());
-	for (has_row = kv_scan_next(&rows); has_row || walk.next != NULL;)
+	for (has_row = kv_scan_next(&rows); walk.next != NULL || (has_row && scope == ALL_KEYS);)
 	{
 		const KeyChange *next = walk.next != NULL ? &walk.next->change : NULL;
+		int order = !has_row       ? -1
+					: next == NULL ? 1
+								   : compare_bytes(next->key, next->key_length, rows.key, rows.key_length);
 
-		if (!has_row ||
-			(next != NULL && compare_bytes(next->key, next->key_length, rows.key, rows.key_length) < 0))
-			walk_key(&walk, next->key, next->key_length, (struct key_state){0});
-		else
+		if (order < 0)
 		{
-			walk_key(&walk, rows.key, rows.key_length, kv_scan_state(&rows));
-			has_row = kv_scan_next(&rows);
+			walk_key(&walk, next->key, next->key_length, (struct key_state){0});
+			continue;
 		}
+		if (order > 0 && scope == RECORDED_KEYS)
+			kv_scan_seek(&rows, next->key, next->key_length);
+		else
+			walk_key(&walk, rows.key, rows.key_length, kv_scan_state(&rows));
+		has_row = kv_scan_next(&rows);
 	}
 	kv_scan_end(&rows);
 	kv_scan_end(&walk.records);

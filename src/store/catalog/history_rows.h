@@ -95,11 +95,17 @@ extern struct operation history_put_of_change(const char *partition, uint32 part
 
 #define HISTORY_END ((uint64) PG_INT64_MAX)
 
+typedef enum HistoryScope
+{
+	ALL_KEYS,
+	RECORDED_KEYS /* only those that have a record */
+} HistoryScope;
+
 /*
  * Passes on the changes of the keys in the active snapshot, ordered by key and then by revision.  Each is valid only during its call.  A key's
  * first is its version at revision "from", as an unrecorded change, and none follows that is later than "through".
  */
-extern void history_walk(const KeyRange *keys, uint64 from, uint64 through,
+extern void history_walk(const KeyRange *keys, uint64 from, uint64 through, HistoryScope scope,
 						 void (*visit)(const KeyChange *change, void *argument), void *argument);
 /*
  * Returns what the first change of one key after the revision has replaced, or else the key's row, in the active snapshot.  That is the

@@ -69,6 +69,23 @@ subtest 'a history is trimmed after a write that was slow to commit' => sub {
 	$alone->stop(1);
 };
 
+subtest 'a watch that resumes after a restart' => sub {
+	my $alone = PaxosKV::Cluster->new(nodes => 1);
+	$alone->query(1, "SELECT paxos_batch(keys, keys) FROM (SELECT array_agg(i::text) FROM generate_series(10000, 29999) AS i) AS k (keys)");
+	$alone->query(1, "SELECT paxos_keep_history('', '1 day')");
+	my $after = $alone->query(1, "SELECT paxos_put('15000', 'seen')");
+	$alone->query(1, "SELECT paxos_put('25000', 'a'), paxos_delete('20000'), paxos_put('20001', 'b'), paxos_put('3', 'c'), paxos_delete('4'), paxos_delete('3')");
+	$alone->stop(1);
+	$alone->start(1);
+	my $rows = "FROM paxos_watch($after, '', '0')";
+	is($alone->query(1, "SELECT string_agg(concat_ws(' ', kind, key, value), ', ') $rows"),
+		'put 25000 a, delete 20000 20000, put 20001 b, put 3 c, delete 3 c', 'gets the changes');
+	# The first call fills the session's catalog caches.
+	my ($pages) = $alone->query(1, "SELECT count(*) $rows; EXPLAIN (ANALYZE, BUFFERS) SELECT * $rows") =~ /shared hit=(\d+)/;
+	cmp_ok($pages, '<', 100, '... without reading the other keys');
+	$alone->stop(1);
+};
+
 subtest 'wrong clocks' => sub {
 	my $alone = PaxosKV::Cluster->new(nodes => 1, faults => [1]);
 	my $year = 365 * 86400;
