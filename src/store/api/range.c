@@ -156,10 +156,10 @@ static int compare_own_writes(const ListCell *left, const ListCell *right)
 }
 
 /* They are collected at the start, so a query that writes while it reads does not meet its own rows. */
-static List *collect_own_writes(const RowQuery *query)
+static List *collect_own_writes(const RowQuery *query, const KeyRange *range)
 {
 	TextArgument partition = {query->range.partition, query->range.partition_length};
-	List *found = query->keys == NULL ? deferred_writes_in_range(&query->range) : NIL;
+	List *found = query->keys == NULL ? deferred_writes_in_range(range) : NIL;
 	List *distinct = NIL;
 	OwnWrite *write;
 	ListCell *cell;
@@ -174,13 +174,22 @@ static List *collect_own_writes(const RowQuery *query)
 	return distinct;
 }
 
-static List *reversed(const List *list)
+/* Returns the position of the first own write that is not below the key. */
+static int find_own_write(const RowScan *scan, TextArgument key)
 {
-	List *result = NIL;
+	int low = 0;
 
-	for (int i = list_length(list) - 1; i >= 0; i--)
-		result = lappend(result, list_nth(list, i));
-	return result;
+	for (int high = list_length(scan->own_writes); low < high;)
+	{
+		int middle = (low + high) / 2;
+		const OwnWrite *write = list_nth(scan->own_writes, middle);
+
+		if (compare_bytes(write->key.data, write->key.length, key.data, key.length) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
 }
 
 RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query, RowWindow window)
@@ -193,15 +202,14 @@ RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query, RowW
 
 	scan->memory = CurrentMemoryContext;
 	read_query(fcinfo, &scan->query);
-	scan->own_writes = collect_own_writes(query);
-	if ((scan->is_backward = window.is_backward))
-		scan->own_writes = reversed(scan->own_writes);
+	range = window.is_final ? narrow_range(query->range, &window) : query->range;
+	scan->own_writes = collect_own_writes(query, &range);
+	scan->is_backward = window.is_backward;
 	if (query->limited)
 		max_rows = query->max_rows;
 	/* Each of those may hide a stored row. */
 	if (max_rows != PG_UINT64_MAX)
 		max_rows += list_length(scan->own_writes);
-	range = window.is_final ? narrow_range(query->range, &window) : query->range;
 	read = (ShardRead){shard_span_of_range(&range), query->keys, query->n_keys, query->level, max_rows};
 	if (!shard_read_seems_local(&read) || !begin_here(scan, &read))
 		fetch_from_shards(scan, &read);
@@ -273,8 +281,9 @@ static bool next_merged(RowScan *scan, Datum *values, bool *nulls)
 	{
 		int order;
 
-		write = scan->next_own < list_length(scan->own_writes) ? list_nth(scan->own_writes, scan->next_own)
-															   : NULL;
+		write = scan->first_own < scan->end_own
+					? list_nth(scan->own_writes, scan->is_backward ? scan->end_own - 1 : scan->first_own)
+					: NULL;
 		if ((order = compare_ahead(scan, write)) <= 0)
 			scan->has_ahead = false;
 		if (order < 0)
@@ -285,7 +294,10 @@ static bool next_merged(RowScan *scan, Datum *values, bool *nulls)
 		}
 		if (write == NULL)
 			return false;
-		scan->next_own++;
+		if (scan->is_backward)
+			scan->end_own--;
+		else
+			scan->first_own++;
 	} while (!write->state.exists);
 	sql_columns_of_own_write(columns, column_nulls,
 							 (TextArgument){scan->query.range.partition, scan->query.range.partition_length},
@@ -309,7 +321,9 @@ bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
 void row_scan_restart(RowScan *scan, RowWindow window)
 {
 	scan->n_rows = 0;
-	scan->next_own = 0;
+	scan->first_own = window.start.data != NULL ? find_own_write(scan, window.start) : 0;
+	scan->end_own =
+		window.end.data != NULL ? find_own_write(scan, window.end) : list_length(scan->own_writes);
 	scan->has_ahead = scan->is_at_end = false;
 	if (scan->fetched == NULL)
 	{

@@ -77,9 +77,10 @@ typedef struct RowScan
 	/* Instead of all that, if other shards own some of the keys: their rows as paxoskv.key_value, and the one in hand. */
 	Tuplestorestate *fetched;
 	TupleTableSlot *slot;
-	/* The transaction's deferred writes, as OwnWrites in the order of the walk.  They replace the stored rows of their keys. */
+	/* The transaction's deferred writes, as OwnWrites in ascending order.  They replace the stored rows of their keys. */
 	List *own_writes;
-	int next_own;
+	int first_own; /* those from first_own up to end_own lie in the window, and are yet to come */
+	int end_own;
 	/* While they are merged: the next stored row, if it has been read ahead. */
 	bool has_ahead;
 	bool is_at_end;
