@@ -7,13 +7,16 @@
 
 #include "access/stratnum.h"
 #include "catalog/pg_collation.h"
+#include "catalog/pg_opfamily.h"
 #include "executor/executor.h"
 #include "nodes/nodeFuncs.h"
+#include "nodes/supportnodes.h"
 #include "optimizer/clauses.h"
 #include "optimizer/optimizer.h"
 #include "optimizer/paths.h"
 #include "optimizer/restrictinfo.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 
 #include "store/planner/planner.h"
 #include "store/planner/range_window.h"
@@ -112,6 +115,38 @@ static int find_bound(const RelOptInfo *relation, const RestrictInfo *condition,
 	return 0;
 }
 
+/*
+ * Returns the bounds that an index would get for LIKE, ~ or starts_with() with a constant pattern, as RestrictInfos.  Other support functions
+ * may expect a real index in the request.
+ */
+static List *bounds_of_pattern(PlannerInfo *root, const RelOptInfo *relation, Node *clause)
+{
+	SupportRequestIndexCondition request = {.type = T_SupportRequestIndexCondition,
+											.root = root,
+											.node = clause,
+											.opfamily = TEXT_BTREE_FAM_OID,
+											.indexcollation = C_COLLATION_OID};
+	List *arguments;
+	List *bounds;
+	ListCell *cell;
+	Oid support;
+
+	if (!is_opclause(clause) && !is_funcclause(clause))
+		return NIL;
+	request.funcid =
+		is_opclause(clause) ? get_opcode(((OpExpr *) clause)->opno) : ((FuncExpr *) clause)->funcid;
+	arguments = is_opclause(clause) ? ((OpExpr *) clause)->args : ((FuncExpr *) clause)->args;
+	support = get_func_support(request.funcid);
+	if ((support != F_TEXTLIKE_SUPPORT && support != F_TEXTREGEXEQ_SUPPORT &&
+		 support != F_TEXT_STARTS_WITH_SUPPORT) ||
+		!is_key(relation, linitial(arguments)))
+		return NIL;
+	bounds = (List *) DatumGetPointer(OidFunctionCall1(support, PointerGetDatum(&request)));
+	foreach (cell, bounds)
+		lfirst(cell) = make_simple_restrictinfo(root, lfirst(cell));
+	return bounds;
+}
+
 static bool is_key_member(PlannerInfo *root, RelOptInfo *relation, EquivalenceClass *class,
 						  EquivalenceMember *member, void *unused)
 {
@@ -155,10 +190,15 @@ List *range_window_plan(PlannerInfo *root, const RelOptInfo *relation, const Lis
 	bool needs_one_row = wants_last || only_aggregates(root, relation, F_MIN_TEXT);
 	List *description =
 		list_make2_int(wants_last || sort_strategy(root, relation) == BTGreaterStrategyNumber, needs_one_row);
+	List *with_patterns = list_copy(conditions);
 	bool has_filter = false;
 	ListCell *cell;
 
 	foreach (cell, conditions)
+		with_patterns =
+			list_concat(with_patterns,
+						bounds_of_pattern(root, relation, (Node *) lfirst_node(RestrictInfo, cell)->clause));
+	foreach (cell, with_patterns)
 	{
 		Node *value;
 		int strategy = find_bound(relation, lfirst(cell), &value);
