@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/relscan.h"
 #include "access/stratnum.h"
 #include "access/table.h"
 #include "miscadmin.h"
@@ -668,22 +669,34 @@ static bool attaches_new_key(const struct operation *operation, const char *pref
 								  operation->key_length) == 0;
 }
 
-/* Returns the number of rows of keys that the lease would have after the change, or 0 if that adds none.  It stops counting past the limit. */
-static uint32 count_attachments(const LeaseChange *change, const Lease *lease)
+/* Without "is_exact", this counts entries of the index.  They include those of deleted rows, but cost no page of the table each. */
+static uint32 count_attachments(const Lease *lease, bool is_exact)
 {
-	const char *prefix = psprintf("key/%s/", lease->name);
 	LeaseWalk walk;
 	uint32 n = 0;
+
+	begin_keys(&walk, lease->name);
+	while (is_exact ? HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction))
+					: index_getnext_tid(walk.scan->iscan, walk.direction) != NULL)
+		n++;
+	lease_walk_end(&walk);
+	return n;
+}
+
+/* Returns whether the change adds rows of keys to the lease, and more than it has room for. */
+static bool exceeds_keys_limit(const LeaseChange *change, const Lease *lease)
+{
+	const char *prefix = psprintf("key/%s/", lease->name);
+	uint32 n = 0;
+	bool exceeds;
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	for (uint32 i = 0; i < change->n && n <= KEYS_MAX; i++)
 		n += attaches_new_key(&change->operations[i], prefix);
-	begin_keys(&walk, lease->name);
-	while (n > 0 && HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction)))
-		n++;
-	lease_walk_end(&walk);
+	exceeds = n > 0 && n + count_attachments(lease, false) > KEYS_MAX &&
+			  n + count_attachments(lease, true) > KEYS_MAX;
 	PopActiveSnapshot();
-	return n;
+	return exceeds;
 }
 
 /*
@@ -724,8 +737,7 @@ void leases_forget_detached_keys(void)
 
 void lease_change_check_keys(const LeaseChange *change, const Lease *lease)
 {
-	for (bool may_shrink = true; count_attachments(change, lease) > KEYS_MAX;
-		 may_shrink = forget_detached_keys(lease))
+	for (bool may_shrink = true; exceeds_keys_limit(change, lease); may_shrink = forget_detached_keys(lease))
 		if (!may_shrink)
 			ereport(ERROR,
 					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
