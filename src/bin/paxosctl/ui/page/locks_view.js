@@ -15,12 +15,13 @@ const MAX_ROWS = 200;
 
 // Locks sort first, each with its queue in order. The limit applies to both kinds separately.
 // In extension 0.7.0, paxoskv.locks has no column "lease", because each lock is one.
+// Every lock has a lease. FULL JOIN only rules out a nested loop, which the planner chooses because it expects one row from each view.
 const LEASES = `SELECT * FROM (
 		SELECT l.lease, name AS lock, token, l.node_id, extract(epoch FROM l.ttl) AS ttl, keys,
 			extract(epoch FROM least(renewed_at - now() + l.ttl, l.ttl)) AS remaining,
 			name IS NOT NULL AS is_lock, count(*) OVER (PARTITION BY name IS NULL) AS total,
 			row_number() OVER (PARTITION BY name IS NULL ORDER BY name, token, l.lease) AS number
-		FROM paxoskv.leases AS l LEFT JOIN paxoskv.locks AS k ON l.lease = coalesce((to_jsonb(k) ->> 'lease')::bigint, token)) AS l
+		FROM paxoskv.leases AS l FULL JOIN paxoskv.locks AS k ON l.lease = coalesce((to_jsonb(k) ->> 'lease')::bigint, token)) AS l
 	WHERE number <= ${MAX_ROWS} ORDER BY number`;
 const SESSIONS = `SELECT lease, pid, usename, application_name, host(client_addr) AS address, extract(epoch FROM since) AS since
 	FROM paxoskv.lease_sessions WHERE lease = ANY ($1::bigint[])`;
