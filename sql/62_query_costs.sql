@@ -39,6 +39,12 @@ INSERT INTO queries VALUES
 	(true, $$SELECT * FROM %s WHERE key ~>=~ 'q/110000' AND key ~<~ 'q/12' ORDER BY key USING ~<~ LIMIT 10$$),
 	(true, $$SELECT * FROM %s WHERE key ~<=~ 'q/110000' ORDER BY key USING ~>~ LIMIT 10$$),
 	(true, $$SELECT * FROM %s WHERE key = 'q/110000' COLLATE "default"$$),
+	(true, $$SELECT * FROM %s WHERE key LIKE 'q/11000_' ORDER BY key DESC$$),
+	(true, $$SELECT * FROM %s WHERE key LIKE 'q/1100%%7' ORDER BY key LIMIT 3$$),
+	(true, $$SELECT * FROM %s WHERE key LIKE 'q/é'$$),
+	(true, $$SELECT * FROM %s WHERE key ~ '^q/11000[37]' ORDER BY key$$),
+	(true, $$SELECT max(key) FROM %s WHERE starts_with(key, 'q/10999')$$),
+	(true, $$SELECT * FROM %s WHERE key ^@ 'q/11000' ORDER BY key$$),
 	(true, $$SELECT * FROM %s WHERE key > (SELECT NULL::text)$$),
 	(true, $$SELECT * FROM %s ORDER BY key DESC LIMIT 5$$),
 	(true, $$SELECT max(key) FROM %s$$),
@@ -54,6 +60,9 @@ INSERT INTO queries VALUES
 	(false, $$SELECT max(key) FILTER (WHERE value LIKE '%%7') FROM %s$$),
 	(false, $$SELECT max(key) FROM %s HAVING count(*) > 1$$),
 	(false, $$SELECT max(key) FROM %s GROUP BY length(key) ORDER BY 1$$),
+	(false, $$SELECT key FROM %s WHERE 'q/a' LIKE key AND key NOT LIKE 'q/1%%'$$),
+	(false, $$SELECT key FROM %s WHERE value LIKE '2%%' OR key LIKE '%%a' ORDER BY key$$),
+	(false, $$SELECT key FROM %s WHERE value LIKE '2%%'$$),
 	(false, $$SELECT key FROM %s WHERE key > value ORDER BY key$$),
 	(false, $$SELECT key FROM %s ORDER BY key COLLATE "default" DESC LIMIT 4$$);
 
@@ -80,6 +89,17 @@ SELECT paxos_put('q/110000x', 'own'), paxos_delete('q/109999'), paxos_delete('q/
 INSERT INTO plain VALUES ('q/110000x', 'own'), ('q/b', 'own');
 DELETE FROM plain WHERE key IN ('q/109999', 'q/é');
 SELECT query FROM queries WHERE pg_temp.answer(format(query, 'by_prefix')) IS DISTINCT FROM pg_temp.answer(format(query, 'plain'));
+-- A lookup passes over the other writes.  They are in memory, so this counts rows instead of pages.
+SELECT count(paxos_put(flag, 'own')) FROM orders WHERE id < 500;
+DO $$
+DECLARE
+	plan jsonb;
+BEGIN
+	EXPLAIN (ANALYZE, FORMAT JSON) SELECT value FROM orders JOIN by_prefix ON key = flag WHERE id < 500 INTO plan;
+	RAISE NOTICE 'discarded by each lookup: %',
+		jsonb_path_query_first(plan, '$.** ? (@."Node Type" == "Custom Scan")."Rows Removed by Filter"');
+END
+$$;
 ROLLBACK;
 SELECT paxos_delete_prefix('q/'), paxos_delete('r');
 
@@ -91,6 +111,10 @@ SELECT pg_temp.answer(query), pg_temp.pages(query) < 30 AS is_cheap FROM (VALUES
 	('SELECT ttl FROM paxoskv.leases WHERE lease = ' || :lease),
 	('SELECT ttl FROM paxoskv.leases WHERE lease = 1'),
 	($$SELECT name, held FROM paxoskv.locks WHERE name = 'lock 15'$$)) AS q (query);
+
+-- One more key for a lease that has many.
+SELECT count(paxos_lease_put(:lease, 'leased/' || i, '')) FROM generate_series(1, 500) AS i;
+SELECT pg_temp.pages(format($$SELECT paxos_lease_put(%s, 'leased/' || random(), '')$$, :lease)) < 80 AS is_cheap;
 SELECT count(paxos_end_lease(lease)) FROM paxoskv.leases WHERE ttl = '1 hour';
 
 -- Earlier versions, among many.
@@ -102,4 +126,8 @@ SELECT pg_temp.answer(query), pg_temp.pages(query) < 100 AS is_cheap FROM (VALUE
 	(format($$SELECT key, value FROM paxos_as_of_time(%L, prefix => 'versions/')$$, :'changed_at'))) AS q (query);
 SELECT paxos_put('versions/c', 'new') > 0 AS written;
 SELECT key, value FROM paxos_as_of_time(clock_timestamp(), prefix => 'versions/');
+
+-- Many keys with one version each need no seeks.
+SELECT paxos_batch(array_agg('versions/many/' || 1000 + i), array_agg(i::text)) AS revision FROM generate_series(1, 1000) AS i \gset
+SELECT pg_temp.pages(format($$SELECT * FROM paxos_as_of(%s, prefix => 'versions/many/')$$, :revision)) < 1000 AS is_cheap;
 SELECT paxos_keep_history('versions/', NULL) > 0 AS dropped, paxos_delete_prefix('versions/');
