@@ -106,6 +106,8 @@ SELECT paxos_delete_prefix('q/'), paxos_delete('r');
 -- One lease or lock among many.
 SELECT count(paxos_lease_lock(paxos_lease('1 hour'), 'lock ' || i)) FROM generate_series(1, 300) AS i;
 SELECT lease FROM paxoskv.locks WHERE name = 'lock 15' \gset
+-- The statistics do not know these leases yet.
+SELECT pg_temp.pages('TABLE paxoskv.leases') < 6000 AS leases_are_cheap, pg_temp.pages('TABLE paxoskv.locks') < 3000 AS locks_are_cheap;
 ANALYZE paxoskv.kv;
 SELECT pg_temp.answer(query), pg_temp.pages(query) < 30 AS is_cheap FROM (VALUES
 	('SELECT ttl FROM paxoskv.leases WHERE lease = ' || :lease),
@@ -116,6 +118,11 @@ SELECT pg_temp.answer(query), pg_temp.pages(query) < 30 AS is_cheap FROM (VALUES
 SELECT count(paxos_lease_put(:lease, 'leased/' || i, '')) FROM generate_series(1, 500) AS i;
 SELECT pg_temp.pages(format($$SELECT paxos_lease_put(%s, 'leased/' || random(), '')$$, :lease)) < 80 AS is_cheap;
 SELECT count(paxos_end_lease(lease)) FROM paxoskv.leases WHERE ttl = '1 hour';
+
+-- Quotas that the statistics do not know yet.
+SELECT count(paxos_set_quota('limited ' || i, 1000)) FROM generate_series(1, 100) AS i;
+SELECT pg_temp.pages('TABLE paxoskv.quotas') < 1000 AS is_cheap;
+SELECT count(paxos_drop_quota('limited ' || i)) FROM generate_series(1, 100) AS i;
 
 -- Earlier versions, among many.
 SELECT paxos_keep_history('versions/', '1 hour') > 0 AS kept;

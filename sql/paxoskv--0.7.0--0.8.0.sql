@@ -224,6 +224,35 @@ LANGUAGE C STABLE STRICT PARALLEL RESTRICTED;
 
 COMMENT ON FUNCTION paxoskv.lease_key(bigint) IS 'the key of a lease''s row, by which paxoskv.leases finds it';
 
+CREATE OR REPLACE VIEW paxoskv.quotas WITH (security_barrier) AS
+SELECT pg_catalog.substr(k.key, 14) AS partition,
+	pg_catalog.split_part(u.value, ' ', 1)::pg_catalog.int8 AS keys,
+	pg_catalog.split_part(u.value, ' ', 2)::pg_catalog.int8 AS bytes,
+	nullif(pg_catalog.split_part(k.value, ' ', 1), '-1')::pg_catalog.int8 AS max_keys,
+	nullif(pg_catalog.split_part(k.value, ' ', 2), '-1')::pg_catalog.int8 AS max_bytes
+FROM paxoskv.kv AS k
+	CROSS JOIN LATERAL (SELECT u.value FROM paxoskv.kv AS u WHERE u.partition OPERATOR(pg_catalog.=) k.partition
+		AND u.key OPERATOR(pg_catalog.=) pg_catalog.concat('policy/usage/', pg_catalog.substr(k.key, 14)) OFFSET 0) AS u
+WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
+	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/quota/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/quota0'::pg_catalog.text
+OFFSET 0;
+
+CREATE OR REPLACE VIEW paxoskv.histories WITH (security_barrier) AS
+SELECT pg_catalog.convert_from(pg_catalog.substr(n.bytes, 1, n.length), 'UTF8') AS partition,
+	pg_catalog.convert_from(pg_catalog.substr(n.bytes, n.length OPERATOR(pg_catalog.+) 2), 'UTF8') AS prefix,
+	pg_catalog.justify_hours(pg_catalog.split_part(k.value, ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval)
+		AS retention,
+	pg_catalog.split_part(k.value, ' ', 2)::pg_catalog.int8 AS max_bytes,
+	f.value::pg_catalog.int8 AS oldest_revision
+FROM paxoskv.kv AS k
+	CROSS JOIN LATERAL (SELECT f.value FROM paxoskv.kv AS f WHERE f.partition OPERATOR(pg_catalog.=) 'paxoskv:history'::pg_catalog.text
+		AND f.key OPERATOR(pg_catalog.=) pg_catalog.concat('floor/', pg_catalog.substr(k.key, 16)) OFFSET 0) AS f,
+	LATERAL (SELECT pg_catalog.split_part(k.key, '/', 3)::pg_catalog.int4,
+		pg_catalog.convert_to(pg_catalog.regexp_replace(k.key, '^policy/history/[0-9]+/', ''), 'UTF8')) AS n (length, bytes)
+WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
+	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/history/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/history0'::pg_catalog.text
+OFFSET 0;
+
 CREATE OR REPLACE VIEW paxoskv.leases WITH (security_barrier) AS
 SELECT l.create_revision AS lease,
 	pg_catalog.split_part(coalesce(p.value, l.value), ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
@@ -243,9 +272,9 @@ SELECT l.create_revision AS lease,
 	l.written_at AS renewed_at
 FROM paxoskv.kv AS l
 	CROSS JOIN pg_catalog.substring(l.value, '^0 0 (.*)$') AS n (lock)
-	LEFT JOIN paxoskv.kv AS p ON p.partition OPERATOR(pg_catalog.=) l.partition
+	LEFT JOIN LATERAL (SELECT p.value FROM paxoskv.kv AS p WHERE p.partition OPERATOR(pg_catalog.=) l.partition
 		AND p.key OPERATOR(pg_catalog.=) pg_catalog.concat(
-			'lock/', pg_catalog.octet_length(n.lock), '/', n.lock, '/', pg_catalog.substr(l.key, 7))
+			'lock/', pg_catalog.octet_length(n.lock), '/', n.lock, '/', pg_catalog.substr(l.key, 7)) OFFSET 0) AS p ON true
 WHERE l.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
 	AND l.key OPERATOR(pg_catalog.>=) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.<) 'lease0'::pg_catalog.text
 	AND l.key OPERATOR(pg_catalog.=) coalesce(l.key, paxoskv.lease_key(l.create_revision))
@@ -260,8 +289,8 @@ SELECT n.name, p.create_revision AS token,
 FROM paxoskv.kv AS p
 	CROSS JOIN LATERAL (SELECT pg_catalog.substring(p.key, '^lock/[0-9]+/(.*)/') COLLATE pg_catalog."default") AS n (name)
 	CROSS JOIN LATERAL (SELECT pg_catalog.concat('lock/', pg_catalog.octet_length(n.name), '/', n.name)) AS q (queue)
-	JOIN paxoskv.kv AS l ON l.partition OPERATOR(pg_catalog.=) p.partition
-		AND l.key OPERATOR(pg_catalog.=) pg_catalog.concat('lease/', pg_catalog.right(p.key, 33))
+	CROSS JOIN LATERAL (SELECT l.value, l.create_revision FROM paxoskv.kv AS l WHERE l.partition OPERATOR(pg_catalog.=) p.partition
+		AND l.key OPERATOR(pg_catalog.=) pg_catalog.concat('lease/', pg_catalog.right(p.key, 33)) OFFSET 0) AS l
 	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.starts_with(l.value, '0 0 ') THEN p.value ELSE l.value END) AS t (terms)
 WHERE p.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
 	AND p.key OPERATOR(pg_catalog.>=) 'lock/'::pg_catalog.text AND p.key OPERATOR(pg_catalog.<) 'lock0'::pg_catalog.text
