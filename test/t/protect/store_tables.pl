@@ -60,7 +60,7 @@ CREATE DOMAIN public.text AS pg_catalog.text CHECK (VALUE IS NULL);
 SQL
 works('SET ROLE boss; SET search_path = public, pg_catalog; CREATE EXTENSION paxoskv', '... creates the extension');
 my $self_checking = 'paxos_archive_drop paxos_archive_read paxos_archive_report paxos_backup paxos_backup_report paxos_hold_shards paxos_release_shards'
-  . ' paxos_shard_addresses paxoskv.may_read paxoskv.owns paxoskv.read_snapshot_remaining';
+  . ' paxos_shard_addresses paxoskv.lease_key paxoskv.may_read paxoskv.owns paxoskv.read_snapshot_remaining';
 is($cluster->query(1, <<'SQL'), "$self_checking|0|0", '... of which others get only the functions that check the role themselves, or are public');
 SELECT string_agg(objid::regproc::text, ' ' ORDER BY objid::regproc::text)
 		FILTER (WHERE classid = 'pg_proc'::regclass AND has_function_privilege('loader', objid, 'EXECUTE')),
