@@ -4,43 +4,43 @@
 
 \echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
 
--- A query can hold one of these locks while it waits for apply, and apply would queue behind us.  So each attempt is brief.
-DO $$
-DECLARE
-	usual_timeout pg_catalog.text := pg_catalog.current_setting('lock_timeout');
-	relations pg_catalog.text := (SELECT pg_catalog.string_agg(c.oid::pg_catalog.regclass::pg_catalog.text, ', ' ORDER BY c.relkind DESC)
-		FROM pg_catalog.pg_class AS c WHERE c.relnamespace = 'paxoskv'::pg_catalog.regnamespace::pg_catalog.oid AND c.relkind IN ('v', 'r'));
-BEGIN
-	PERFORM pg_catalog.set_config('lock_timeout', '100ms', true);
-	LOOP
-		BEGIN
-			EXECUTE pg_catalog.concat('LOCK TABLE ', relations);
-			EXIT;
-		EXCEPTION WHEN lock_not_available THEN
-			IF usual_timeout <> '0' AND pg_catalog.clock_timestamp() > pg_catalog.statement_timestamp() + usual_timeout::pg_catalog.interval THEN
-				RAISE;
-			END IF;
-			PERFORM pg_catalog.pg_sleep(0.2);
-		END;
-	END LOOP;
-	PERFORM pg_catalog.set_config('lock_timeout', usual_timeout, true);
-END
-$$;
+-- ---------------------------------------------------------------- preparation
 
--- ---------------------------------------------------------------- the table engines
-
--- This fails while an engine is in use.  It also revokes the blanket grants that only paxos_define() and restore_ddl() reveal.
+-- This fails while a table engine is in use.  It changes the collation of keys, for which views are printed and parsed again under these settings.
+-- It also revokes the blanket grants that only paxos_define() and restore_ddl() reveal.
 DO $$
 BEGIN
-	CREATE FUNCTION paxoskv.prepare_0_8_0() RETURNS void AS 'MODULE_PATHNAME', 'paxoskv_prepare_0_8_0' LANGUAGE C;
+	CREATE FUNCTION paxoskv.prepare_0_8_0() RETURNS void AS 'MODULE_PATHNAME', 'paxoskv_prepare_0_8_0' LANGUAGE C
+	SET search_path = pg_catalog, pg_temp SET datestyle = iso SET intervalstyle = postgres SET extra_float_digits = 3 SET array_nulls = on
+	SET standard_conforming_strings = on SET xmloption = content SET lock_timeout = '100ms';
 EXCEPTION WHEN undefined_function THEN
 	RAISE object_not_in_prerequisite_state USING
 		MESSAGE = 'cannot update extension paxoskv while the server runs an older library',
 		HINT = 'Restart the server, and run ALTER EXTENSION paxoskv UPDATE again.';
 END
 $$;
-SELECT paxoskv.prepare_0_8_0();
+
+-- A query can hold one of its locks while it waits for apply, and apply would queue behind us.  So each attempt is brief.
+DO $$
+DECLARE
+	timeout pg_catalog.interval := nullif(pg_catalog.current_setting('lock_timeout'), '0');
+BEGIN
+	LOOP
+		BEGIN
+			PERFORM paxoskv.prepare_0_8_0();
+			EXIT;
+		EXCEPTION WHEN lock_not_available THEN
+			IF pg_catalog.clock_timestamp() > pg_catalog.statement_timestamp() + timeout THEN
+				RAISE;
+			END IF;
+			PERFORM pg_catalog.pg_sleep(0.2);
+		END;
+	END LOOP;
+END
+$$;
 DROP FUNCTION paxoskv.prepare_0_8_0();
+
+-- ---------------------------------------------------------------- the table engines
 
 -- A server that has left an engine may still have its triggers, and the setting that loads the login guard.
 DO $$

@@ -99,12 +99,12 @@ Datum paxoskv_prepare_0_8_0(PG_FUNCTION_ARGS)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("this function can only be called by ALTER EXTENSION paxoskv UPDATE")));
 	engines_refuse_if_in_use();
+	key_collation_update();
 	/* Otherwise the remaining grants would be recorded as the extension's own, and pg_dump would omit them. */
 	creating_extension = false;
 	admin_functions_revoke_blanket("paxos_define");
 	admin_functions_revoke_blanket("restore_ddl");
 	creating_extension = true;
-	key_collation_update();
 	PG_RETURN_VOID();
 }
 

@@ -2,7 +2,7 @@
  * key_collation.c - changes the collation of keys in the update from extension 0.7.0.
  *
  * ALTER COLUMN would fail if any view had one of these columns.  But nothing may keep the former collation either: its dump would be read
- * with the new one, and pg_upgrade would then keep indexes in the wrong order.  So views are parsed again, and other objects are refused.
+ * with the new one, and pg_upgrade would then keep indexes in the wrong order.  So plain views are parsed again, and other objects are refused.
  */
 #include "postgres.h"
 
@@ -10,26 +10,32 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/catalog.h"
+#include "catalog/dependency.h"
 #include "catalog/indexing.h"
+#include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
+#include "catalog/pg_attrdef.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_publication_rel.h"
 #include "catalog/pg_rewrite.h"
+#include "catalog/pg_type.h"
 #include "commands/policy.h"
-#include "commands/tablecmds.h"
 #include "commands/view.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/analyze.h"
+#include "rewrite/rewriteSupport.h"
+#include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "pg_compat.h"
 #include "store/catalog/store_tables.h"
 #include "store/legacy/key_collation.h"
 
@@ -60,39 +66,82 @@ static bool needs_no_change(Oid relation, const FormData_pg_depend *dependency)
 			dependency->objid == get_relation_policy_oid(relation, "key_privileges", false));
 }
 
-/* Appends the views that use the column, unless they are in the list. */
-static List *add_dependent_views(List *views, Oid relation, AttrNumber column)
+/* Returns copies of the rows of pg_depend in which the object is the referenced one, or else the dependent one. */
+static List *find_dependencies(const ObjectAddress *object, bool is_referenced)
 {
-	Relation dependencies = table_open(DependRelationId, AccessShareLock);
+	Relation table = table_open(DependRelationId, AccessShareLock);
+	AttrNumber first = is_referenced ? Anum_pg_depend_refclassid : Anum_pg_depend_classid;
+	List *rows = NIL;
 	ScanKeyData keys[3];
 	SysScanDesc scan;
 	HeapTuple row;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, RelationRelationId);
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, relation);
-	ScanKeyInit(&keys[2], Anum_pg_depend_refobjsubid, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(column));
-	scan = systable_beginscan(dependencies, DependReferenceIndexId, true, NULL, lengthof(keys), keys);
+	ScanKeyInit(&keys[0], first, BTEqualStrategyNumber, F_OIDEQ, object->classId);
+	ScanKeyInit(&keys[1], first + 1, BTEqualStrategyNumber, F_OIDEQ, object->objectId);
+	ScanKeyInit(&keys[2], first + 2, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(object->objectSubId));
+	scan = systable_beginscan(table, is_referenced ? DependReferenceIndexId : DependDependerIndexId, true,
+							  NULL, lengthof(keys), keys);
 	while ((row = systable_getnext(scan)) != NULL)
+		rows = lappend(rows, GETSTRUCT(heap_copytuple(row)));
+	systable_endscan(scan);
+	table_close(table, AccessShareLock);
+	return rows;
+}
+
+pg_noreturn static void refuse(const ObjectAddress *object)
+{
+	ereport(ERROR, (errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+					errmsg("cannot change the collation of keys because %s depends on it",
+						   getObjectDescription(object, false)),
+					errhint("Drop that object, update the extension, and create the object again.")));
+}
+
+/* Appends the views that use the column, unless they are in the list. */
+static List *add_dependent_views(List *views, Oid relation, AttrNumber column)
+{
+	ListCell *cell;
+
+	foreach (cell, find_dependencies(&(ObjectAddress){RelationRelationId, relation, column}, true))
 	{
-		const FormData_pg_depend *dependency = (Form_pg_depend) GETSTRUCT(row);
+		const FormData_pg_depend *dependency = lfirst(cell);
 		ObjectAddress object = {dependency->classid, dependency->objid, dependency->objsubid};
 		Oid view = view_of(&object);
 
 		if (OidIsValid(view))
 			views = list_append_unique_oid(views, view);
 		else if (!needs_no_change(relation, dependency))
-			ereport(ERROR,
-					(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
-					 errmsg("cannot change the collation of keys because another object depends on it"),
-					 errdetail(
-						 "%s depends on %s.", getObjectDescription(&object, false),
-						 getObjectDescription(&(ObjectAddress){RelationRelationId, relation, column}, false)),
-					 errhint("Drop that object, update the extension, and create the object again, all in "
-							 "one transaction.")));
+			refuse(&object);
 	}
-	systable_endscan(scan);
-	table_close(dependencies, AccessShareLock);
 	return views;
+}
+
+/* A column can hold such rows, also within other types, as long as no index, constraint or partitioning relies on their order. */
+static void check_stored_rows(Oid type)
+{
+	ListCell *cell;
+	ListCell *user;
+
+	check_stack_depth();
+	foreach (cell, find_dependencies(&(ObjectAddress){TypeRelationId, type, 0}, true))
+	{
+		const FormData_pg_depend *dependency = lfirst(cell);
+		ObjectAddress object = {dependency->classid, dependency->objid, dependency->objsubid};
+
+		if (object.classId == TypeRelationId)
+			check_stored_rows(object.objectId);
+		if (object.classId != RelationRelationId || dependency->deptype != DEPENDENCY_NORMAL)
+			continue;
+		/* A relation that depends on the type as a whole is a typed table, or an index on an expression. */
+		if (object.objectSubId == 0 || get_rel_relkind(object.objectId) == RELKIND_PARTITIONED_TABLE)
+			refuse(&object);
+		foreach (user, find_dependencies(&object, true))
+		{
+			dependency = lfirst(user);
+			if (dependency->classid != RewriteRelationId && dependency->classid != AttrDefaultRelationId)
+				refuse(&(ObjectAddress){dependency->classid, dependency->objid, dependency->objsubid});
+		}
+		check_stored_rows(get_rel_type_id(object.objectId));
+	}
 }
 
 /* If that changes the column, it appends the views that have to be parsed again. */
@@ -104,12 +153,7 @@ static List *set_collation(List *views, Oid relation, AttrNumber column, Oid col
 
 	if (attribute->attcollation == collation)
 		return views;
-	if (!OidIsValid(collation))
-		ereport(ERROR, (errcode(ERRCODE_INDETERMINATE_COLLATION),
-						errmsg("could not determine which collation to use for view column \"%s\"",
-							   NameStr(attribute->attname)),
-						errhint("Add a COLLATE clause to the view, and update the extension again.")));
-	find_composite_type_dependencies(get_rel_type_id(relation), NULL, get_rel_name(relation));
+	check_stored_rows(get_rel_type_id(relation));
 	attribute->attcollation = collation;
 	attributes = table_open(AttributeRelationId, RowExclusiveLock);
 	CatalogTupleUpdate(attributes, &row->t_self, row);
@@ -118,27 +162,37 @@ static List *set_collation(List *views, Oid relation, AttrNumber column, Oid col
 	return add_dependent_views(views, relation, column);
 }
 
-/* Reading a constant can run the check of a domain, which must not have a superuser's privileges. */
-static Query *parse_as_owner(Oid view)
+/*
+ * Parsing a constant of a user's type could run the user's code as a superuser, and a third collation could conflict with "C" anywhere in
+ * the query.  Built-in types and the two collations are pinned, so nothing depends on them.
+ */
+static bool is_safe_to_parse(const FormData_pg_depend *used)
 {
-	Relation relation = table_open(view, AccessExclusiveLock);
-	Oid owner = relation->rd_rel->relowner;
-	int settings = NewGUCNestLevel();
-	const char *sql;
-	Query *query;
-	int context;
-	Oid user;
+	Oid collation = InvalidOid;
+	int32 modifier;
+	Oid type;
 
-	table_close(relation, NoLock);
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(owner, context | SECURITY_RESTRICTED_OPERATION);
-	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
+	if (used->refclassid == RelationRelationId && used->refobjsubid > 0)
+		get_atttypetypmodcoll(used->refobjid, (AttrNumber) used->refobjsubid, &type, &modifier, &collation);
+	if (used->refclassid == TypeRelationId)
+		return used->refobjid == get_rel_type_id(store_relation_id("key_value"));
+	return used->refclassid != CollationRelationId &&
+		   (!OidIsValid(collation) || IsPinnedObject(CollationRelationId, collation));
+}
+
+/* The caller has fixed the settings on which the text of constants depends. */
+static Query *parse_again(Oid view)
+{
+	ObjectAddress rule = {RewriteRelationId, get_rewrite_oid(view, ViewSelectRuleName, false), 0};
+	const char *sql;
+	ListCell *cell;
+
+	LockRelationOid(view, AccessExclusiveLock);
+	foreach (cell, find_dependencies(&rule, false))
+		if (!is_safe_to_parse(lfirst(cell)))
+			refuse(&rule);
 	sql = TextDatumGetCString(DirectFunctionCall1(pg_get_viewdef, view));
-	query = parse_analyze_fixedparams(linitial(pg_parse_query(sql)), sql, NULL, 0, NULL);
-	AtEOXact_GUC(false, settings);
-	SetUserIdAndSecContext(user, context);
-	return query;
+	return parse_analyze_fixedparams(linitial(pg_parse_query(sql)), sql, NULL, 0, NULL);
 }
 
 static void name_view(void *name)
@@ -154,7 +208,7 @@ static List *update_view(List *views, Oid view)
 	ListCell *cell;
 
 	error_context_stack = &callback;
-	query = parse_as_owner(view);
+	query = parse_again(view);
 	foreach (cell, query->targetList)
 	{
 		const TargetEntry *column = lfirst(cell);
@@ -170,8 +224,14 @@ static List *update_view(List *views, Oid view)
 
 void key_collation_update(void)
 {
+	Oid schema = get_namespace_oid(PAXOSKV_SCHEMA, false);
 	List *views = NIL;
+	ListCell *cell;
 
+	/* LOCK TABLE would also lock the catalogs that the views read. */
+	foreach (cell, list_concat(relations_of_schema(schema, RELKIND_VIEW),
+							   relations_of_schema(schema, RELKIND_RELATION)))
+		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
 	for (AttrNumber column = KV_PARTITION; column <= KV_KEY; column++)
 	{
 		views = set_collation(views, store_relation_id("kv"), column, C_COLLATION_OID);

@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-/* Gives "partition" and "key" the collation "C", also in the views that use them.  It raises 2BP01 if any other object does. */
+/* Locks the extension's relations, and gives "partition" and "key" the collation "C", also in plain views.  Any other user of them raises 2BP01. */
 extern void key_collation_update(void);
 
 #endif /* PAXOSKV_LEGACY_KEY_COLLATION_H */

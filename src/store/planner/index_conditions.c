@@ -136,7 +136,7 @@ static Node *restate(Node *node, void *restating)
 	return node;
 }
 
-/* Returns those of the conditions that restating changes. */
+/* Returns those of the conditions that restating changes.  A plan may evaluate both forms, so they must not be volatile. */
 static List *restate_all(Restating *restating, const List *conditions)
 {
 	List *restated = NIL;
@@ -148,7 +148,8 @@ static List *restate_all(Restating *restating, const List *conditions)
 
 		restating->has_changed = false;
 		copy = restate(lfirst(cell), restating);
-		if (restating->has_changed)
+		if (restating->has_changed &&
+			!contain_volatile_functions((Node *) lfirst_node(RestrictInfo, cell)->clause))
 			restated = lappend(restated, copy);
 	}
 	return restated;
