@@ -15,15 +15,12 @@ $cluster->query($_, q{CREATE EXTENSION paxoskv VERSION '0.7.0'}) for $cluster->i
 $cluster->wait_for('a write', sub { $cluster->try(1, q{SELECT paxos_batch('{a,B,c,é}', '{1,2,3,4}')})->{ok} });
 $cluster->query(1, "SELECT paxos_batch(array_agg('k/' || 1000000 + i), array_agg(repeat('v', 100))) FROM generate_series(1, $keys) AS i GROUP BY i / 10000");
 $cluster->query(1, q{
-	CREATE ROLE tenant IN ROLE paxoskv_reader;
-	CREATE SCHEMA tenant AUTHORIZATION tenant;
-	SET ROLE tenant;
+	CREATE SCHEMA tenant;
 	CREATE DOMAIN tenant.checked AS integer CHECK (VALUE > 0);
 	CREATE TABLE tenant.seen (id integer PRIMARY KEY, pair paxoskv.key_value);
 	CREATE TABLE tenant.words (word text COLLATE ucs_basic);
 	CREATE VIEW tenant.keys AS SELECT key, value, '1234567'::real AS constant FROM paxoskv.data;
 	CREATE VIEW tenant.first_keys WITH (security_barrier) AS SELECT key FROM tenant.keys UNION ALL SELECT key FROM paxos_prefix('a');
-	RESET ROLE;
 	ANALYZE paxoskv.kv});
 
 for (
