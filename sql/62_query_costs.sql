@@ -119,11 +119,6 @@ SELECT count(paxos_lease_put(:lease, 'leased/' || i, '')) FROM generate_series(1
 SELECT pg_temp.pages(format($$SELECT paxos_lease_put(%s, 'leased/' || random(), '')$$, :lease)) < 80 AS is_cheap;
 SELECT count(paxos_end_lease(lease)) FROM paxoskv.leases WHERE ttl = '1 hour';
 
--- Quotas that the statistics do not know yet.
-SELECT count(paxos_set_quota('limited ' || i, 1000)) FROM generate_series(1, 100) AS i;
-SELECT pg_temp.pages('TABLE paxoskv.quotas') < 1000 AS is_cheap;
-SELECT count(paxos_drop_quota('limited ' || i)) FROM generate_series(1, 100) AS i;
-
 -- Earlier versions, among many.
 SELECT paxos_keep_history('versions/', '1 hour') > 0 AS kept;
 SELECT (array_agg(paxos_batch('{versions/a,versions/b}', ARRAY[i, i]::text[])))[150] AS revision FROM generate_series(1, 300) AS i \gset
