@@ -108,7 +108,6 @@ SELECT count(paxos_lease_lock(paxos_lease('1 hour'), 'lock ' || i)) FROM generat
 SELECT lease FROM paxoskv.locks WHERE name = 'lock 15' \gset
 -- The statistics do not know these leases yet.
 SELECT pg_temp.pages('TABLE paxoskv.leases') < 6000 AS leases_are_cheap, pg_temp.pages('TABLE paxoskv.locks') < 3000 AS locks_are_cheap;
-ANALYZE paxoskv.kv;
 SELECT pg_temp.answer(query), pg_temp.pages(query) < 30 AS is_cheap FROM (VALUES
 	('SELECT ttl FROM paxoskv.leases WHERE lease = ' || :lease),
 	('SELECT ttl FROM paxoskv.leases WHERE lease = 1'),

@@ -231,7 +231,7 @@ SELECT pg_catalog.substr(k.key, 14) AS partition,
 	nullif(pg_catalog.split_part(k.value, ' ', 1), '-1')::pg_catalog.int8 AS max_keys,
 	nullif(pg_catalog.split_part(k.value, ' ', 2), '-1')::pg_catalog.int8 AS max_bytes
 FROM paxoskv.kv AS k
-	CROSS JOIN LATERAL (SELECT u.value FROM paxoskv.kv AS u WHERE u.partition OPERATOR(pg_catalog.=) k.partition
+	CROSS JOIN LATERAL (SELECT u.value FROM paxoskv.kv AS u WHERE u.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
 		AND u.key OPERATOR(pg_catalog.=) pg_catalog.concat('policy/usage/', pg_catalog.substr(k.key, 14)) OFFSET 0) AS u
 WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
 	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/quota/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/quota0'::pg_catalog.text

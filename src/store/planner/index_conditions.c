@@ -280,6 +280,7 @@ static void add_paths_of_kv(PlannerInfo *root, IndexOptInfo *index, List *restri
 	static Oid pattern_order[] = {TEXT_PATTERN_BTREE_FAM_OID, TEXT_PATTERN_BTREE_FAM_OID};
 	RelOptInfo *relation = index->rel;
 	Index level = relation->baserestrict_min_security;
+	List *usual_paths = relation->pathlist;
 	Oid *order = index->sortopfamily;
 	bool wants_pattern_order =
 		root->query_pathkeys != NIL &&
@@ -290,12 +291,18 @@ static void add_paths_of_kv(PlannerInfo *root, IndexOptInfo *index, List *restri
 	if (scans_partition(relation, LEASES_PARTITION))
 		foreach (cell, relation->baserestrictinfo)
 			if ((hint = restate_hint(root, relation, lfirst(cell))) != NULL)
+			{
+				/* The planner often expects one row even without the hint, and would then keep the path with fewer conditions. */
+				relation->pathlist = NIL;
 				restrictions = lappend(restrictions, hint);
+			}
 	Assert(index->nkeycolumns == lengthof(pattern_order));
 	relation->baserestrict_min_security = UINT_MAX;
 	if (wants_pattern_order)
 		index->sortopfamily = pattern_order;
 	add_paths(root, relation, restrictions, joins);
+	if (relation->pathlist == NIL)
+		relation->pathlist = usual_paths;
 	index->sortopfamily = order;
 	relation->baserestrict_min_security = level;
 }
