@@ -368,8 +368,10 @@ void senders_repair_role(void)
 	uint64 checked_ms = pg_atomic_read_u64(&physical_board->role_checked_ms);
 
 	if (!RecoveryInProgress() && clock_ms() > checked_ms + ROLE_CHECK_MS &&
-		pg_atomic_compare_exchange_u64(&physical_board->role_checked_ms, &checked_ms, clock_ms()))
-		(void) worker_launch(ROLE_KEEPER);
+		pg_atomic_compare_exchange_u64(&physical_board->role_checked_ms, &checked_ms, clock_ms()) &&
+		!worker_launch(ROLE_KEEPER))
+		ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+					  errmsg("paxoskv could not start the role keeper"), errhint_worker_slots()));
 }
 
 /* No standby can log in until this has committed, so it does not wait for them. */

@@ -106,7 +106,8 @@ subtest 'round trips' => sub {
 		"$parallel; $query" => 1,
 		'SET ROLE app; COPY paxoskv.kv TO STDOUT' => 1,
 		"BEGIN ISOLATION LEVEL REPEATABLE READ; $query; $query; COMMIT" => 1,
-		'TABLE numbers' => 0);
+		'TABLE numbers' => 0,
+		'TABLE paxoskv.quotas' => 0);
 	for my $script (sort keys %expected)
 	{
 		my $before = round_trips();
