@@ -232,7 +232,7 @@ void key_collation_update(void)
 	foreach (cell, list_concat(relations_of_schema(schema, RELKIND_VIEW),
 							   relations_of_schema(schema, RELKIND_RELATION)))
 		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
-	for (AttrNumber column = KV_PARTITION; column <= KV_KEY; column++)
+	for (int column = KV_PARTITION; column <= KV_KEY; column++)
 	{
 		views = set_collation(views, store_relation_id("kv"), column, C_COLLATION_OID);
 		views = set_collation(views, store_relation_id("key_value"), column, C_COLLATION_OID);
