@@ -34,6 +34,9 @@ $(BUILD)/shared.a: $(SHARED_OBJECTS)
 $(BUILD)/paxosctl.1: $(BUILD)/paxosctl
 	$< manual-page >$@
 
+# PostgreSQL's prefix may have the iconv.h of GNU libiconv, which would hide that of the C library.
+$(BUILD)/backup/json_file.o: private INCLUDES :=
+
 $(BUILD)/%.o: %.c $(ROOT)/paxoskv.control
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(CPPFLAGS) -c -o $@ $<
