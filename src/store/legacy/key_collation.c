@@ -17,7 +17,9 @@
 #include "catalog/objectaddress.h"
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_collation.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_proc.h"
 #include "catalog/pg_publication_rel.h"
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_type.h"
@@ -164,7 +166,8 @@ static List *set_collation(List *views, Oid relation, AttrNumber column, Oid col
 
 /*
  * Parsing a constant of a user's type could run the user's code as a superuser, and a third collation could conflict with "C" anywhere in
- * the query.  Built-in types and the two collations are pinned, so nothing depends on them.
+ * the query.  The text of USING, CASE and IS DISTINCT FROM cannot name an operator's schema, so it could resolve to another operator.
+ * Built-in objects are pinned, so nothing depends on them.
  */
 static bool is_safe_to_parse(const FormData_pg_depend *used)
 {
@@ -172,12 +175,13 @@ static bool is_safe_to_parse(const FormData_pg_depend *used)
 	int32 modifier;
 	Oid type;
 
-	if (used->refclassid == RelationRelationId && used->refobjsubid > 0)
-		get_atttypetypmodcoll(used->refobjid, (AttrNumber) used->refobjsubid, &type, &modifier, &collation);
 	if (used->refclassid == TypeRelationId)
 		return used->refobjid == get_rel_type_id(store_relation_id("key_value"));
-	return used->refclassid != CollationRelationId &&
-		   (!OidIsValid(collation) || IsPinnedObject(CollationRelationId, collation));
+	if (used->refclassid != RelationRelationId)
+		return used->refclassid == ProcedureRelationId || used->refclassid == ConstraintRelationId;
+	if (used->refobjsubid > 0)
+		get_atttypetypmodcoll(used->refobjid, (AttrNumber) used->refobjsubid, &type, &modifier, &collation);
+	return !OidIsValid(collation) || IsPinnedObject(CollationRelationId, collation);
 }
 
 /* The caller has fixed the settings on which the text of constants depends. */

@@ -19,6 +19,8 @@ $cluster->query(1, q{
 	CREATE DOMAIN tenant.checked AS integer CHECK (VALUE > 0);
 	CREATE TABLE tenant.seen (id integer PRIMARY KEY, pair paxoskv.key_value);
 	CREATE TABLE tenant.words (word text COLLATE ucs_basic);
+	CREATE EXTENSION citext;
+	CREATE TABLE tenant.users (email citext);
 	CREATE VIEW tenant.keys AS SELECT key, value, '1234567'::real AS constant FROM paxoskv.data;
 	CREATE VIEW tenant.first_keys WITH (security_barrier) AS SELECT key FROM tenant.keys UNION ALL SELECT key FROM paxos_prefix('a');
 	ANALYZE paxoskv.kv});
@@ -31,6 +33,7 @@ for (
 	[ 'TABLE typed', 'OF paxoskv.key_value', '2BP01' ],
 	[ 'VIEW running_code', q{AS SELECT key, '{1}'::tenant.checked[] FROM paxoskv.data}, '2BP01' ],
 	[ 'VIEW conflicting', 'AS SELECT value FROM paxoskv.data JOIN tenant.words ON word = key', '2BP01' ],
+	[ 'VIEW by_email', 'AS SELECT key FROM paxoskv.data, tenant.users AS a JOIN tenant.users AS b USING (email)', '2BP01' ],
 	[ 'VIEW tree', q{AS WITH RECURSIVE r (k) AS (SELECT '' UNION SELECT key FROM r, paxoskv.data) TABLE r}, '42P21' ])
 {
 	my ($object, $definition, $state) = @$_;
