@@ -49,13 +49,14 @@ same_on_all('SELECT count(*) FROM paxoskv.data', $count, "$count keys on all nod
 
 # ---------------------------------------------------------------- the databases do differ
 
-my %orders = map { $_ => 1 } on_all('SELECT md5(string_agg(key, E\'\n\' ORDER BY key)) FROM paxoskv.data');
-is(keys %orders, 3, 'ORDER BY key: three nodes, three orders, as their locales have it');
+my %orders = map { $_ => 1 } on_all(q{SELECT md5(string_agg(key, E'\n' ORDER BY key COLLATE "default")) FROM paxoskv.data});
+is(keys %orders, 3, 'the default collation: three nodes, three orders, as their locales have it');
 is_deeply([ on_all(q{SELECT 'ö' < 'z', 'key10' < 'key9', 'a' < 'A'}) ], [ 'f|t|f', 't|f|f', 'f|t|t' ], '... and < as well');
 
-# ---------------------------------------------------------------- the functions do not
+# ---------------------------------------------------------------- the views and functions do not
 
 my $bytewise = $cluster->query(1, q{SELECT md5(string_agg(key, E'\n' ORDER BY key COLLATE "C")) FROM paxoskv.data});
+same_on_all(q{SELECT md5(string_agg(key, E'\n' ORDER BY key)) FROM paxoskv.data}, $bytewise, 'ORDER BY key: bytewise on all nodes');
 my $in_order = q{SELECT md5(string_agg(key, E'\n' ORDER BY n)) FROM %s WITH ORDINALITY AS r (p, key, v, r, c, w, n)};
 my $listed = q{SELECT md5(string_agg(key, E'\n')) FROM (SELECT key FROM %s) AS r};
 for my $query ($in_order, $listed)
