@@ -64,7 +64,7 @@ subtest 'an earlier version without a primary' => sub {
 	my @standbys = $cluster->standbys;
 	ctl(\@all, qw(settings set work_mem 10MB));
 	ctl(\@all, qw(rules add), 'local all app reject');
-	$cluster->suspend_at($_, 'promotion') for @standbys;
+	like(ctl(\@all, 'pause'), qr/^0 /, 'failover is paused, so that no election ends meanwhile');
 	$cluster->kill($primary);
 	$cluster->stop($standbys[1]);
 	$cluster->start($standbys[1]);
@@ -72,7 +72,7 @@ subtest 'an earlier version without a primary' => sub {
 	like(ctl([ $standbys[0] ], qw(-T 1 config-restore), $good), qr/^3 .*each node restores version $good by itself.*cannot record the change yet/s, 'is restored provisionally');
 	my $state = q{SELECT current_setting('work_mem'), count(*) FROM pg_hba_file_rules WHERE auth_method = 'reject' AND user_name = '{app}'};
 	ok(await_value($_, $state, '9MB|0'), "... on node $_") for @standbys;
-	$cluster->resume($_) for @standbys;
+	like(ctl(\@standbys, 'resume'), qr/^0 /, '... and failover can be resumed');
 	$cluster->start($primary);
 	$cluster->settle;
 	ok(await_value($primary, count_problems('config-restore') . " AND node_id <> $primary", 2), '... which they keep, and health reports');
