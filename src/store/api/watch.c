@@ -269,7 +269,7 @@ static bool recall_rows(WatchAnswer *answer)
 	Oid operators[] = {Int8LessOperator, TextLessOperator};
 	Oid collations[] = {InvalidOid, C_COLLATION_OID};
 	bool nulls_first[] = {false, false};
-	/* K13: every change after the floor has a record, unless the key has come from another shard.  Only its row shows that gap. */
+	/* K13: every change after the floor has a record, except for keys moved from another shard, so with shards we must check all keys. */
 	HistoryScope scope = shard_state() == NULL ? RECORDED_KEYS : ALL_KEYS;
 
 	if (!has_history_after(watch, recall.after))

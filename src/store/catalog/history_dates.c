@@ -131,7 +131,10 @@ static void remember(const HistoryDates *dates, const char *subject)
 	known.subject = MemoryContextStrdup(memory, subject);
 }
 
-/* A history that begins anew has another floor row, and apply starts again if the node's data is replaced.  A move brings older changes. */
+/*
+ * The cache key includes the history's creation revision and the apply worker's start time, so re-creating the history or replacing the
+ * node's data invalidates the cache.  It is not used with shards, because moving a range can add changes with older revisions.
+ */
 static void read_stored_dates(HistoryDates *dates, const KeyRange *keys, bool has_shards)
 {
 	KeyRange records = history_records_range(keys);

@@ -669,7 +669,7 @@ static bool attaches_new_key(const struct operation *operation, const char *pref
 								  operation->key_length) == 0;
 }
 
-/* Without "is_exact", this counts entries of the index.  They include those of deleted rows, but cost no page of the table each. */
+/* If "is_exact" is false, this counts index entries without visiting the table.  The result is an upper bound, as it includes dead rows. */
 static uint32 count_attachments(const Lease *lease, bool is_exact)
 {
 	LeaseWalk walk;
