@@ -1,6 +1,6 @@
 package PaxosKV::Majors;
 
-# The servers of several major versions of PostgreSQL, and pg_upgrade between them by the commands of docs/operating/upgrading.md.
+# The servers of several major versions of PostgreSQL, and pg_upgrade between them by the commands of docs/operating/upgrading-postgresql.md.
 # "tools/check-majors --upgrades" provides the older ones.
 
 use strict;
@@ -25,7 +25,7 @@ sub server_trees
 sub documented_steps
 {
 	my ($heading) = @_;
-	my ($section) = slurp_file("$ENV{TESTDIR}/docs/operating/upgrading.md") =~ /^### \Q$heading\E\n(.*?)^#/ms
+	my ($section) = slurp_file("$ENV{TESTDIR}/docs/operating/upgrading-postgresql.md") =~ /^### \Q$heading\E\n(.*?)^#/ms
 	  or die "the manual has no section \"$heading\"";
 	my (undef, @steps) = split /^\d+\. /m, $section;
 	return map { +{ title => (/^\*\*(.*?)[.,:]?\*\*/)[0] // '', commands => [/^ {7}(\S.*)/mg] } } @steps;

@@ -11,7 +11,7 @@ use Test::More;
 sub page { my ($name) = @_; return slurp_file("$ENV{TESTDIR}/docs/$name.md"); }
 
 my ($monitoring) = page('operating/monitoring') =~ /^## Health checks\n(.*?)(?=^## |\z)/ms;
-my ($restart) = page('operating/failover') =~ /^## Rolling restart\n.*?^    (SELECT .*?);$/ms;
+my ($restart) = page('operating/restarting') =~ /^## Rolling restart\n.*?^    (SELECT .*?);$/ms;
 my @alerts = page('operating/troubleshooting') =~ /^\| `(SELECT .*?)` \|/mg;
 my @others = ($monitoring . page('operating/troubleshooting')) =~ /^    ((?:SELECT|SET) .*?);/mg;
 cmp_ok(scalar @alerts, '>=', 3, 'there are queries to alert on');

@@ -10,7 +10,7 @@ use Test::More;
 
 my $subscriber = PostgreSQL::Test::Cluster->new('subscriber');
 my $has_failover_slots = $subscriber->pg_version >= 17;
-my ($settings) = slurp_file("$ENV{TESTDIR}/docs/reference/physical.md") =~ /^## Change data capture\n.*?((?:^    \S[^\n]*\n)+)/ms;
+my ($settings) = slurp_file("$ENV{TESTDIR}/docs/operating/external-replication.md") =~ /^## Change data capture\n.*?((?:^    \S[^\n]*\n)+)/ms;
 my $cluster = PaxosKV::Physical->new(nodes => 3, conf => $settings);
 $subscriber->init;
 $subscriber->append_conf('postgresql.conf', "wal_retrieve_retry_interval = 200ms");

@@ -1,4 +1,4 @@
-# The preStop hook of a pod drains its node, as docs/operating/failover.md describes.
+# The preStop hook of a pod drains its node, as docs/operating/restarting.md describes.
 
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# pg_upgrade of members, one at a time, while clients write through the others, by the commands of docs/operating/upgrading.md: the new
+# pg_upgrade of members, one at a time, while clients write through the others, by the commands of docs/operating/upgrading-postgresql.md: the new
 # server takes the log over from the old one's data directory, so that delete_old_cluster.sh deletes nothing that is needed.
 # From each major that has a server in majors/ of the tests' directory to the next, the last one being the tests' own; where that
 # is the only one, to itself.

@@ -30,7 +30,7 @@ my ($backup, $backed_up) = ($cluster->back_up(1), state_of($cluster));
 my $archiver = PaxosKV::Ctl->new($cluster)->start('archive', $archive);
 $cluster->wait_for('the base backup', sub { () = glob "$archive/*.pxb" });
 
-my @readiness_checks = grep { /^SELECT .*lag\w* > 100/ } PaxosKV::Config::code_lines('operating/failover');
+my @readiness_checks = grep { /^SELECT .*lag\w* > 100/ } PaxosKV::Config::code_lines('operating/restarting');
 is(scalar @readiness_checks, 1, 'the manual has a query for a rolling restart');
 
 sub upgrade
