@@ -56,13 +56,6 @@ PAGE = {
     ],
 }
 
-# The rows of the table in README.md, which repeat ratios of the page.
-SUMMARY = {
-    'put of a key, 1 and 64 clients': [Key('compare', 'put', 'leader', n) for n in (1, 64)],
-    'put of 10 kB': [Key('compare', 'put-10kB', 'leader', 8)],
-    'linearizable get on a follower, against a plain SELECT, 1 and 64 clients': [Key('compare', 'get', 'follower', n) for n in (1, 64)],
-}
-
 GOALS = [
     *(row for rows in PAGE.values() for row in rows),
     versus('get with a read lease / plain SELECT', Key('compare', 'get', 'lease', 64), 'plain', 1.2, 'empty'),

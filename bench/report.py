@@ -14,13 +14,12 @@ from pathlib import Path
 from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
-from figures import GOALS, MIX_CLIENTS, PAGE, RATE, SUMMARY, Key
+from figures import GOALS, MIX_CLIENTS, PAGE, RATE, Key
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-README_FILE = Path(__file__).resolve().parent.parent / 'README.md'
-PAGE_FILE = README_FILE.parent / 'docs/operating/performance.md'
+PAGE_FILE = Path(__file__).resolve().parent.parent / 'docs/operating/performance.md'
 # A workload's baseline is the first of these that ran it, or else the system that ran first.
 BASELINES = ('synchronous', 'haproxy', 'plain', 'etcd', 'baseline', 'unsharded', 'driver')
 SYSTEMS = {
@@ -141,16 +140,6 @@ def write_page(results: Results) -> None:
         PAGE_FILE.write_text(PAGE_FILE.read_text().replace(table, markdown(results, title, table)))
 
 
-def write_summary(results: Results) -> None:
-    # If a figure has several baselines, the first one counts.
-    baselines = {row.key: row.baseline for rows in PAGE.values() for row in reversed(rows)}
-    for text, keys in SUMMARY.items():
-        line = find_once(rf'^\| {re.escape(text)} \| [\d.]+(?: and [\d.]+)*', README_FILE)
-        old_ratios = line.rpartition('| ')[2].split(' and ')
-        ratios = (middle(ratios_of(results, key, baselines[key])) or old for key, old in zip(keys, old_ratios))
-        README_FILE.write_text(README_FILE.read_text().replace(line, f'| {text} | {" and ".join(ratios)}'))
-
-
 def print_page_runs() -> None:
     for row in (row for rows in PAGE.values() for row in rows):
         for key in row.key, row.baseline, row.limit:
@@ -220,7 +209,7 @@ def main() -> None:
     parser.add_argument('files', nargs='*', type=Path, help='such as build/*.csv')
     parser.add_argument('--run', help='report only this run')
     parser.add_argument('--markdown', action='store_true', help="print the tables of the manual's page on performance")
-    parser.add_argument('--write', action='store_true', help='update the measured rows in that page and in README.md')
+    parser.add_argument('--write', action='store_true', help='update the measured rows in that page')
     parser.add_argument('--page-runs', action='store_true', help='list what that page needs from bench/compare')
     options = parser.parse_args()
     if options.page_runs:
@@ -231,7 +220,6 @@ def main() -> None:
     results = read(options.files, options.run)
     if options.write:
         write_page(results)
-        write_summary(results)
     elif options.markdown:
         print(*(markdown(results, title) for title in PAGE), sep='\n', end='')
     else:
