@@ -17,6 +17,7 @@
 #include "store/api/result.h"
 #include "store/catalog/history_dates.h"
 #include "store/client/privileges.h"
+#include "store/client/row_limit.h"
 #include "store/shards/functions.h"
 #include "store/shared/clock.h"
 
@@ -35,8 +36,9 @@ typedef struct HistoryRead
 	bool is_one_key;
 	ShardRead wanted;
 	void (*give_rows)(struct HistoryRead *read, const KeptHistory *kept);
-	uint64 revision;     /* for paxos_as_of() */
-	HistoryDates *dates; /* for paxos_history() */
+	uint64 revision;       /* for paxos_as_of() */
+	HistoryDates *dates;   /* for paxos_history() */
+	AttrNumber key_column; /* of the result, if it has one row for each key */
 	MemoryContext row_memory;
 	List *roles; /* of RoleNames, as they were needed */
 } HistoryRead;
@@ -47,7 +49,12 @@ static HistoryDates *read_dates(const HistoryRead *read, const KeptHistory *kept
 
 	pg_read_barrier();
 	start.date = (TimestampTz) pg_atomic_read_u64(&paxos_shared->policy.start_date);
-	return history_dates_read(kept, &read->keys, read->is_one_key, start, shard_state() != NULL);
+	return history_dates_read(kept, &read->keys, read->is_one_key, start);
+}
+
+static bool wants_more(const HistoryRead *read)
+{
+	return !row_limit_is_reached((ReturnSetInfo *) read->fcinfo->resultinfo, read->wanted.max_rows);
 }
 
 /* ---------------------------------------------------------------- paxos_history() */
@@ -90,7 +97,7 @@ static const char *role_name(HistoryRead *read, uint32 tag)
 	return role->name;
 }
 
-static void give_change(const KeyChange *change, void *argument)
+static bool give_change(const KeyChange *change, void *argument)
 {
 	HistoryRead *read = argument;
 	const char *role = role_name(read, change->role_tag);
@@ -109,6 +116,7 @@ static void give_change(const KeyChange *change, void *argument)
 	row_put(read->fcinfo, &row);
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(read->row_memory);
+	return wants_more(read);
 }
 
 static void give_changes(HistoryRead *read, const KeptHistory *kept)
@@ -129,7 +137,7 @@ pg_noreturn static void raise_gone(uint64 revision, uint64 floor)
 					 "paxos_keep_history().")));
 }
 
-static void give_version(const KeyChange *change, void *argument)
+static bool give_version(const KeyChange *change, void *argument)
 {
 	HistoryRead *read = argument;
 	const ReturnSetInfo *result = (ReturnSetInfo *) read->fcinfo->resultinfo;
@@ -141,7 +149,7 @@ static void give_version(const KeyChange *change, void *argument)
 	if (!change->is_recorded && change->revision > read->revision)
 		raise_gone(read->revision, change->revision);
 	if (!state->exists || change->revision > read->revision || change->until <= read->revision)
-		return;
+		return true;
 	caller = MemoryContextSwitchTo(read->row_memory);
 	row = row_begin(result->setDesc->natts);
 	row_add_bytes_as_text(&row, read->keys.partition, read->keys.partition_length);
@@ -155,6 +163,7 @@ static void give_version(const KeyChange *change, void *argument)
 	row_put(read->fcinfo, &row);
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(read->row_memory);
+	return wants_more(read);
 }
 
 /* Returns false, without any rows, if the history does not reach back to the revision.  Of one key, it can go further than its floor. */
@@ -173,7 +182,7 @@ static bool give_versions(HistoryRead *read, bool is_covered)
 	change.revision = change.after.revision;
 	if (!is_covered && (!change.after.exists || change.revision > read->revision))
 		return false;
-	give_version(&change, read);
+	(void) give_version(&change, read);
 	return true;
 }
 
@@ -277,10 +286,11 @@ static void read_history(HistoryRead *read, int first)
 								start.length,   end.data,         end.length};
 	read->wanted.span = shard_span_of_range(&read->keys);
 	read->wanted.level = sql_consistency_argument(fcinfo, first + 5);
+	read->wanted.max_rows = row_limit_of_call(fcinfo, read->key_column);
 	read->row_memory =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv history row", ALLOCSET_DEFAULT_SIZES);
 	client_require_database();
-	shard_route_read(fcinfo, &read->wanted.span, read_here, read, NULL);
+	shard_route_read(fcinfo, &read->wanted, read_here, read, NULL);
 }
 
 Datum paxos_history(PG_FUNCTION_ARGS)
@@ -300,6 +310,7 @@ Datum paxos_as_of(PG_FUNCTION_ARGS)
 	sql_check_key_value(((ReturnSetInfo *) fcinfo->resultinfo)->setDesc);
 	read_history(&(HistoryRead){.fcinfo = fcinfo,
 								.revision = (uint64) PG_GETARG_INT64(0),
+								.key_column = KV_KEY,
 								.give_rows = give_as_of_revision},
 				 1);
 	PG_RETURN_NULL();
@@ -311,6 +322,6 @@ Datum paxos_as_of_time(PG_FUNCTION_ARGS)
 	sql_require_argument(fcinfo, 0, "moment");
 	InitMaterializedSRF(fcinfo, 0);
 	sql_check_key_value(((ReturnSetInfo *) fcinfo->resultinfo)->setDesc);
-	read_history(&(HistoryRead){.fcinfo = fcinfo, .give_rows = give_as_of_time}, 1);
+	read_history(&(HistoryRead){.fcinfo = fcinfo, .key_column = KV_KEY, .give_rows = give_as_of_time}, 1);
 	PG_RETURN_NULL();
 }

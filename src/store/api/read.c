@@ -299,7 +299,7 @@ Datum paxos_ttl(PG_FUNCTION_ARGS)
 		read.expiry = write->state.expiry;
 	}
 	else
-		shard_route_read(fcinfo, &read.wanted.span, read_expiry_here, &read, &forwarded);
+		shard_route_read(fcinfo, &read.wanted, read_expiry_here, &read, &forwarded);
 	if (!forwarded.isnull)
 		return forwarded.value;
 	if (read.expiry.ttl_ms == 0)

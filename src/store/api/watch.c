@@ -30,6 +30,7 @@
 #include "store/catalog/kv_scan.h"
 #include "store/client/privileges.h"
 #include "store/client/request.h"
+#include "store/client/row_limit.h"
 #include "store/client/watch_wait.h"
 #include "store/shards/functions.h"
 #include "store/shared/clock.h"
@@ -75,12 +76,11 @@ typedef struct Watch
 	MemoryContext row_memory;
 	WatchWait wait;
 	uint64 deadline;
-	ReadLevel level;
 	bool is_stream;      /* that sends to this backend's own client */
 	bool is_confirmed;   /* H4: the read has been made, */
 	uint64 confirmed_ms; /* at this time */
 	int64 after;         /* negative if the watcher knows nothing yet */
-	struct shard_span span;
+	ShardRead wanted;
 	uint64 layout;
 	bool was_interrupted; /* by a change of the ranges, or to read the history */
 	uint64 since;         /* N12: from which revision this shard has owned the keys */
@@ -97,7 +97,7 @@ static bool is_owned(const Watch *watch, uint64 *since)
 	*since = 0;
 	if (state == NULL || is_members_partition(watch->keys.partition.data, watch->keys.partition.length))
 		return true;
-	owner = shard_map_owner(&state->own, &watch->span, since);
+	owner = shard_map_owner(&state->own, &watch->wanted.span, since);
 	return owner != NULL && strcmp(owner, state->self.name) == 0 && shard_is_attached(state);
 }
 
@@ -136,12 +136,20 @@ static void form_row(const Watch *watch, const WatchRow *event, uint64 seen, Row
 	MemoryContextSwitchTo(caller);
 }
 
+static bool wants_more(const Watch *watch)
+{
+	return !row_limit_is_reached(watch->result, watch->wanted.max_rows);
+}
+
 static void give_row(WatchAnswer *answer, const WatchRow *event, uint64 seen)
 {
 	const Watch *watch = answer->context;
 	Datum values[WATCH_COLUMNS];
 	bool nulls[WATCH_COLUMNS];
 
+	/* This also drops the last row of a listing that was cut short, whose "seen" would claim that it is complete. */
+	if (!wants_more(watch))
+		return;
 	form_row(watch, event, seen, (RowBuilder){values, nulls, 0});
 	tuplestore_putvalues(watch->result->setResult, watch->result->setDesc, values, nulls);
 }
@@ -177,7 +185,7 @@ static bool list_rows(WatchAnswer *answer)
 	for (int i = 0; i < watch->keys.n_prefixes; i++)
 	{
 		kv_scan_begin(&scan, &watch->ranges[i], GetActiveSnapshot());
-		while (kv_scan_next(&scan))
+		while (wants_more(watch) && kv_scan_next(&scan))
 			watch_answer_list(answer,
 							  (WatchRow){"put", DatumGetUInt64(scan.columns[KV_REVISION - 1]), scan.key,
 										 kv_scan_value(&scan), scan.key_length, scan.value_length,
@@ -204,7 +212,7 @@ typedef struct Recall
 	bool has_gap;
 } Recall;
 
-static void sort_change(const KeyChange *change, void *argument)
+static bool sort_change(const KeyChange *change, void *argument)
 {
 	Recall *recall = argument;
 	const struct key_state *state = change->after.exists ? &change->after : &change->before;
@@ -217,11 +225,12 @@ static void sort_change(const KeyChange *change, void *argument)
 					.create_revision = state->create_revision};
 
 	if (change->revision <= recall->after)
-		return;
+		return true;
 	recall->has_gap |= !change->is_recorded;
 	ExecClearTuple(recall->slot);
 	form_row(recall->watch, &row, 0, (RowBuilder){recall->slot->tts_values, recall->slot->tts_isnull, 0});
 	tuplesort_puttupleslot(recall->sort, ExecStoreVirtualTuple(recall->slot));
+	return !recall->has_gap;
 }
 
 static WatchRow row_of_slot(TupleTableSlot *slot)
@@ -269,8 +278,8 @@ static bool recall_rows(WatchAnswer *answer)
 	Oid operators[] = {Int8LessOperator, TextLessOperator};
 	Oid collations[] = {InvalidOid, C_COLLATION_OID};
 	bool nulls_first[] = {false, false};
-	/* K13: every change after the floor has a record, except for keys moved from another shard, so with shards we must check all keys. */
-	HistoryScope scope = shard_state() == NULL ? RECORDED_KEYS : ALL_KEYS;
+	/* K13: this shard has recorded every change since it took over the keys.  Only a key's row shows that its former owner missed one. */
+	HistoryScope scope = recall.after >= watch->since ? RECORDED_KEYS : ALL_KEYS;
 
 	if (!has_history_after(watch, recall.after))
 		return false;
@@ -308,7 +317,7 @@ static bool wait_for_change(WatchAnswer *answer)
 	if (watch->was_interrupted || primary_awaits_session())
 		return false;
 	/* H4: all watchers are woken when the node begins to refuse reads. */
-	if (watch->level != READ_LOCAL)
+	if (watch->wanted.level != READ_LOCAL)
 		request_check_admission(REQUEST_READ, false);
 	is_called = watch_wait(&watch->wait, watch->deadline);
 	if (watch->wait.quiet.revision > answer->seen)
@@ -331,7 +340,8 @@ static pg_noinline uint64 give_answer(Watch *watch, int64 after)
 						  .cursor = &cursor,
 						  .keys = watch->keys,
 						  .max_bytes = watch->is_stream ? PG_UINT64_MAX : ANSWER_BYTES,
-						  .max_rows = watch->is_stream ? PG_UINT64_MAX : ANSWER_ROWS,
+						  .max_rows =
+							  watch->is_stream ? PG_UINT64_MAX : Min(watch->wanted.max_rows, ANSWER_ROWS),
 						  .since = watch->since};
 
 	/* A transaction block may hold locks that apply needs (W24), so its wait stays short. */
@@ -400,7 +410,7 @@ static bool watch_here(void *argument)
 
 	if (reads)
 	{
-		(void) client_wait_for_read(watch->level);
+		(void) client_wait_for_read(watch->wanted.level);
 		watch->confirmed_ms = clock_ms();
 	}
 	watch->is_confirmed = true;
@@ -424,7 +434,7 @@ static bool watch_here(void *argument)
 		 * the takeover that raises this shard's revisions is visible a moment sooner.
 		 */
 		if (watch->after >= (int64) watch->since)
-			wait_for_revision(reads && watch->level == READ_LINEARIZABLE, watch->after);
+			wait_for_revision(reads && watch->wanted.level == READ_LINEARIZABLE, watch->after);
 		check_state(watch);
 		/* H12: until the first revision after a recovery exists, every answer would be another listing. */
 		if (client_applied_revision() < pg_atomic_read_u64(&watch_ring()->line_start))
@@ -472,13 +482,14 @@ static void begin_watch(Watch *watch, FunctionCallInfo fcinfo)
 	watch->row_memory =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv watch row", ALLOCSET_DEFAULT_SIZES);
 	watch->after = PG_ARGISNULL(ARGUMENT_AFTER) ? -1 : PG_GETARG_INT64(ARGUMENT_AFTER);
-	watch->level = sql_consistency_argument(fcinfo, ARGUMENT_CONSISTENCY);
+	watch->wanted.level = sql_consistency_argument(fcinfo, ARGUMENT_CONSISTENCY);
+	watch->wanted.max_rows = row_limit_of_call(fcinfo, InvalidAttrNumber);
 	watch->ranges = palloc(n * sizeof(KeyRange));
 	for (int i = 0; i < n; i++)
 		watch->ranges[i] =
 			key_range_of_prefix(partition.data, partition.length, prefixes[i].data, prefixes[i].length);
-	watch->span = shard_span_of_range(&watch->ranges[0]);
-	watch->span.end = shard_span_of_range(&watch->ranges[n - 1]).end;
+	watch->wanted.span = shard_span_of_range(&watch->ranges[0]);
+	watch->wanted.span.end = shard_span_of_range(&watch->ranges[n - 1]).end;
 }
 
 Datum paxos_watch(PG_FUNCTION_ARGS)
@@ -488,7 +499,7 @@ Datum paxos_watch(PG_FUNCTION_ARGS)
 	Watch watch = {.function = "paxos_watch()", .keys = {.prefixes = &watched, .n_prefixes = 1}};
 
 	begin_watch(&watch, fcinfo);
-	shard_route_read(fcinfo, &watch.span, watch_here, &watch, NULL);
+	shard_route_read(fcinfo, &watch.wanted, watch_here, &watch, NULL);
 	MemoryContextDelete(watch.row_memory);
 	/* A client that does not read the answer must hold up neither VACUUM nor a transfer. */
 	if (watch.wait.hidden)
@@ -544,7 +555,7 @@ static bool stream_answer(Watch *watch, FunctionCallInfo fcinfo, RowStream *stre
 	/* Another shard is asked with the call's arguments. */
 	fcinfo->args[ARGUMENT_AFTER] = (NullableDatum){Int64GetDatum(watch->after), watch->after < 0};
 	fcinfo->args[ARGUMENT_MAX_WAIT].value = IntervalPGetDatum(&wait);
-	shard_route_read(fcinfo, &watch->span, watch_here, watch, NULL);
+	shard_route_read(fcinfo, &watch->wanted, watch_here, watch, NULL);
 	goes_on = wait_ms > 0 && watch_wait_time_left(PG_INT64_MAX) > 0 && !primary_awaits_session();
 	row_stream_check(stream);
 	while ((row = row_stream_next(stream)) != NULL)
@@ -576,7 +587,7 @@ Datum paxos_watch_stream(PG_FUNCTION_ARGS)
 	/* Another shard gets one answer for each call. */
 	if (caller_is_remote())
 	{
-		shard_route_read(fcinfo, &watch.span, watch_here, &watch, NULL);
+		shard_route_read(fcinfo, &watch.wanted, watch_here, &watch, NULL);
 		PG_RETURN_NULL();
 	}
 	check_state(&watch);

@@ -70,16 +70,16 @@ static bool is_settled(const HistoryDates *dates, const KeyChange *change)
 		   change->changed_at_us - EPOCH_US <= Min(dates->floor_date, dates->now);
 }
 
-static void add_change(const KeyChange *change, void *argument)
+static bool add_change(const KeyChange *change, void *argument)
 {
 	HistoryDates *dates = argument;
 
 	if (dates->n_sorted > 0 && change->revision <= dates->items[dates->n_sorted - 1].revision)
-		return;
+		return true;
 	if (is_settled(dates, change))
 	{
 		dates->last_settled = Max(dates->last_settled, change->revision);
-		return;
+		return true;
 	}
 	if (!change->is_recorded)
 		dates->last_unrecorded = Max(dates->last_unrecorded, change->revision);
@@ -90,6 +90,7 @@ static void add_change(const KeyChange *change, void *argument)
 		dates->items = repalloc_huge(dates->items, dates->capacity * sizeof(DatedRevision));
 	}
 	dates->items[dates->n++] = (DatedRevision){change->revision, change->changed_at_us - EPOCH_US, -1};
+	return true;
 }
 
 /*
@@ -133,9 +134,9 @@ static void remember(const HistoryDates *dates, const char *subject)
 
 /*
  * The cache key includes the history's creation revision and the apply worker's start time, so re-creating the history or replacing the
- * node's data invalidates the cache.  It is not used with shards, because moving a range can add changes with older revisions.
+ * node's data invalidates the cache.  A move can add changes with older revisions, but it also renews the creation revision (K13).
  */
-static void read_stored_dates(HistoryDates *dates, const KeyRange *keys, bool has_shards)
+static void read_stored_dates(HistoryDates *dates, const KeyRange *keys)
 {
 	KeyRange records = history_records_range(keys);
 	uint64 floor = Max(dates->kept->floor, dates->kept->create_revision);
@@ -143,7 +144,7 @@ static void read_stored_dates(HistoryDates *dates, const KeyRange *keys, bool ha
 								   dates->start.date, records.start_length, records.start, records.end);
 	uint64 from = 0;
 
-	if (!has_shards && known.subject != NULL && strcmp(known.subject, subject) == 0)
+	if (known.subject != NULL && strcmp(known.subject, subject) == 0)
 	{
 		history_walk(keys, 0, floor, ALL_KEYS, add_change, dates);
 		sort_and_merge(dates);
@@ -151,8 +152,7 @@ static void read_stored_dates(HistoryDates *dates, const KeyRange *keys, bool ha
 	}
 	history_walk(keys, from, HISTORY_END, ALL_KEYS, add_change, dates);
 	sort_and_merge(dates);
-	if (!has_shards)
-		remember(dates, subject);
+	remember(dates, subject);
 }
 
 /* No change lies in the future, nor before a floor that was written earlier, unless that floor lies in the future itself. */
@@ -252,7 +252,7 @@ static TimestampTz find_earliest(HistoryDates *dates)
 }
 
 HistoryDates *history_dates_read(const KeptHistory *kept, const KeyRange *keys, bool is_one_key,
-								 Witness start, bool has_shards)
+								 Witness start)
 {
 	HistoryDates *dates = palloc(sizeof(*dates));
 	/* A change from the future is dated before now(), so that a read as of now() has it. */
@@ -268,7 +268,7 @@ HistoryDates *history_dates_read(const KeptHistory *kept, const KeyRange *keys, 
 							.now = GetCurrentTimestamp(),
 							.floor_date = kept->floor_date_us - EPOCH_US};
 	first = dates->floor_date <= dates->now ? dates->floor_date : DT_NOBEGIN;
-	read_stored_dates(dates, keys, has_shards);
+	read_stored_dates(dates, keys);
 	trusted = find_trusted(dates);
 	for (int64 i = dates->n - 1; i >= 0; i--)
 		if (i == trusted)

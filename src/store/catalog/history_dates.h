@@ -21,7 +21,7 @@ typedef struct Witness
 
 /* Reads the changes of the keys in the active snapshot.  "start" describes the start of apply on this node. */
 extern HistoryDates *history_dates_read(const KeptHistory *kept, const KeyRange *keys, bool is_one_key,
-										Witness start, bool has_shards);
+										Witness start);
 /* The change must be one of those. */
 extern TimestampTz history_date_of(const HistoryDates *dates, const KeyChange *change);
 /* Returns the date from which on no change of the keys is missing. */

@@ -257,11 +257,12 @@ typedef struct Walk
 	uint32 key_offset; /* in a record's name */
 	Record buffers[2];
 	Record *next; /* NULL after the last one */
-	void (*visit)(const KeyChange *change, void *argument);
+	bool (*visit)(const KeyChange *change, void *argument);
 	void *argument;
 	const KeyRange *keys;
 	uint64 from;
 	uint64 through;
+	bool has_ended; /* at the visitor's request */
 } Walk;
 
 /* The buffer of the previous record stays valid. */
@@ -343,8 +344,8 @@ static void walk_key(Walk *walk, const char *borrowed_key, uint32 key_length, st
 		}
 		/* A command can create a key and delete it again. */
 		if (change.before.exists || change.after.exists)
-			walk->visit(&change, walk->argument);
-		if (!has_next || change.until > walk->through)
+			walk->has_ended = !walk->visit(&change, walk->argument);
+		if (walk->has_ended || !has_next || change.until > walk->through)
 			break;
 		change = walk->next->change;
 		read_next_record(walk);
@@ -366,7 +367,7 @@ static void begin_walk(Walk *walk, const KeyRange *keys, const KeyRange *records
 }
 
 void history_walk(const KeyRange *keys, uint64 from, uint64 through, HistoryScope scope,
-				  void (*visit)(const KeyChange *change, void *argument), void *argument)
+				  bool (*visit)(const KeyChange *change, void *argument), void *argument)
 {
 	Walk walk = {.visit = visit, .argument = argument, .keys = keys, .from = from, .through = through};
 	KeyRange records = history_records_range(keys);
@@ -375,7 +376,8 @@ void history_walk(const KeyRange *keys, uint64 from, uint64 through, HistoryScop
 
 	begin_walk(&walk, keys, &records);
 	kv_scan_begin(&rows, keys, GetActiveSnapshot());
-	for (has_row = kv_scan_next(&rows); walk.next != NULL || (has_row && scope == ALL_KEYS);)
+	has_row = kv_scan_next(&rows);
+	while (!walk.has_ended && (walk.next != NULL || (has_row && scope == ALL_KEYS)))
 	{
 		const KeyChange *next = walk.next != NULL ? &walk.next->change : NULL;
 		int order = !has_row       ? -1

@@ -103,10 +103,11 @@ typedef enum HistoryScope
 
 /*
  * Passes on the changes of the keys in the active snapshot, ordered by key and then by revision.  Each is valid only during its call.  A key's
- * first is its version at revision "from", as an unrecorded change, and none follows that is later than "through".
+ * first is its version at revision "from", as an unrecorded change, and none follows that is later than "through".  The walk ends
+ * when "visit" returns false.
  */
 extern void history_walk(const KeyRange *keys, uint64 from, uint64 through, HistoryScope scope,
-						 void (*visit)(const KeyChange *change, void *argument), void *argument);
+						 bool (*visit)(const KeyChange *change, void *argument), void *argument);
 /*
  * Returns what the first change of one key after the revision has replaced, or else the key's row, in the active snapshot.  That is the
  * version at the revision if the history reaches back so far, as it does if *has_earlier is set.  That pointer may be NULL.

@@ -3,6 +3,9 @@
  *
  * That method's arguments are the function's name and its SQL arguments.  Each part of the reply is a row.  A value is 0 for NULL,
  * or 1 and its text; an interval is sent in binary and a timestamp as a number, because their text depends on settings.
+ *
+ * A read adds the number of rows that its query will use.  That is only a hint, since more rows do no harm: version 0.7.0 neither sends
+ * nor reads it.
  */
 #include "postgres.h"
 
@@ -51,6 +54,7 @@ static const char *const forwarded_functions[] = {"paxos_watch",
 
 /* Set while a function runs for another shard: where a read leaves its verdict instead of being forwarded again. */
 static enum shard_verdict *served_verdict = NULL;
+static uint64 served_max_rows;
 
 /* ---------------------------------------------------------------- values */
 
@@ -332,8 +336,8 @@ bool shard_unlock_in_first(TextArgument name)
 /* ---------------------------------------------------------------- reads of one shard's keys */
 
 /* The other shard must use this session's default level, and not its own. */
-static bool read_elsewhere(FunctionCallInfo fcinfo, const struct shard_member *shard,
-						   const struct shard_span *span, NullableDatum *result)
+static bool read_elsewhere(FunctionCallInfo fcinfo, const struct shard_member *shard, const ShardRead *wanted,
+						   NullableDatum *result)
 {
 	NullableDatum *level = &fcinfo->args[PG_NARGS() - 1];
 	NullableDatum given = *level;
@@ -345,10 +349,11 @@ static bool read_elsewhere(FunctionCallInfo fcinfo, const struct shard_member *s
 			CStringGetTextDatum(GetConfigOption("paxoskv.read_consistency", false, false)), false};
 	call = function_call(fcinfo, shard, EFFECT_NONE);
 	*level = given;
+	shard_write_number(&call.arguments, wanted->max_rows);
 	if (shard_read_verdict(shard_call(&call)) != SHARD_DONE)
 	{
 		own = shard_map_read(&call.reply);
-		shard_learn(shard->name, &own, span);
+		shard_learn(shard->name, &own, &wanted->span);
 		return false;
 	}
 	(void) shard_read_number(&call.reply); /* whether it has applied a command */
@@ -357,10 +362,11 @@ static bool read_elsewhere(FunctionCallInfo fcinfo, const struct shard_member *s
 	return true;
 }
 
-static bool try_read(FunctionCallInfo fcinfo, const struct shard_span *span,
-					 bool (*read_here)(void *argument), void *argument, NullableDatum *result)
+static bool try_read(FunctionCallInfo fcinfo, const ShardRead *wanted, bool (*read_here)(void *argument),
+					 void *argument, NullableDatum *result)
 {
 	const ShardState *state = shard_require_state();
+	const struct shard_span *span = &wanted->span;
 	const char *owner = shard_map_owns_all(&state->own, state->self.name, span)
 							? state->self.name
 							: shard_map_owner(&state->routes, span, NULL);
@@ -372,7 +378,7 @@ static bool try_read(FunctionCallInfo fcinfo, const struct shard_span *span,
 						errhint("Use a longer prefix that lies in one row of paxoskv.ranges, or move the "
 								"partition to one shard.")));
 	if (strcmp(owner, state->self.name) != 0)
-		return read_elsewhere(fcinfo, shard_directory_member(state->directory, owner), span, result);
+		return read_elsewhere(fcinfo, shard_directory_member(state->directory, owner), wanted, result);
 	if (read_here(argument))
 		return true;
 	state = shard_require_state();
@@ -380,20 +386,21 @@ static bool try_read(FunctionCallInfo fcinfo, const struct shard_span *span,
 	return false;
 }
 
-void shard_route_read(FunctionCallInfo fcinfo, const struct shard_span *span,
-					  bool (*read_here)(void *argument), void *argument, NullableDatum *result)
+void shard_route_read(FunctionCallInfo fcinfo, ShardRead *wanted, bool (*read_here)(void *argument),
+					  void *argument, NullableDatum *result)
 {
 	ShardRetry retry;
 
 	if (served_verdict != NULL)
 	{
+		wanted->max_rows = served_max_rows;
 		*served_verdict = read_here(argument) ? SHARD_DONE : SHARD_NOT_HERE;
 		return;
 	}
-	if (shard_read_seems_local(&(ShardRead){.span = *span}) && read_here(argument))
+	if (shard_read_seems_local(wanted) && read_here(argument))
 		return;
 	retry = shard_retry_begin(REFUSED_READ);
-	for (uint64 begun_ms = clock_ms(); !try_read(fcinfo, span, read_here, argument, result);
+	for (uint64 begun_ms = clock_ms(); !try_read(fcinfo, wanted, read_here, argument, result);
 		 begun_ms = clock_ms())
 	{
 		retry.deadline += clock_ms() - begun_ms; /* the range may have left in the middle of a long wait */
@@ -473,6 +480,7 @@ void shard_serve_function(struct shard_reader *arguments, ShardReply *reply)
 	InitFunctionCallInfoData(*call, &info, (short) n, InvalidOid, NULL, (Node *) &result);
 	for (int i = 0; i < n; i++)
 		call->args[i].value = read_value(arguments, types[i], &call->args[i].isnull);
+	served_max_rows = shard_reader_has_more(arguments) ? shard_read_number(arguments) : PG_UINT64_MAX;
 	shard_check_message(arguments);
 	verdict = SHARD_DONE;
 	served_verdict = &verdict;

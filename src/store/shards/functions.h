@@ -24,10 +24,10 @@ extern bool shard_unlock_in_first(TextArgument name);
 /*
  * Runs the called function, whose last argument is a consistency level, in the shard that owns the span.  "read_here" runs it on this
  * node, and returns false without any rows if this shard does not own the span.  A function that returns no set gets another shard's
- * answer in *result.
+ * answer in *result.  When the function runs for another shard, wanted->max_rows is set to the caller's before "read_here" is called.
  */
-extern void shard_route_read(FunctionCallInfo fcinfo, const struct shard_span *span,
-							 bool (*read_here)(void *argument), void *argument, NullableDatum *result);
+extern void shard_route_read(FunctionCallInfo fcinfo, ShardRead *wanted, bool (*read_here)(void *argument),
+							 void *argument, NullableDatum *result);
 
 /* Serves METHOD_FUNCTION.  shard_end_function() must follow, also after an error. */
 extern void shard_serve_function(struct shard_reader *arguments, ShardReply *reply);

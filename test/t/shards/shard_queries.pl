@@ -11,6 +11,7 @@ my $first = $store->shard('a');
 $store->query('a', q{
 	SELECT paxos_batch(array_agg('k/' || 10000 + i), array_agg(repeat('v', 100)), 'far') FROM generate_series(0, 4999) AS i;
 	SELECT paxos_move_range('b', 'far');
+	SELECT paxos_keep_history('k/', '1 day', 'far');
 	SELECT paxos_put('k/10000', 'v', 'near');
 	SELECT paxos_move_range('a', 'near')});
 
@@ -20,6 +21,9 @@ for (
 	[ "SELECT key FROM $far LIMIT 2 OFFSET 1", 'k/10001 k/10002' ],
 	[ "SELECT key FROM $far WHERE key > 'k/12000' ORDER BY key LIMIT 2", 'k/12001 k/12002' ],
 	[ "SELECT key FROM $far WHERE key <= 'k/10002' ORDER BY key DESC LIMIT 2", 'k/10002 k/10001' ],
+	[ "SELECT key FROM paxos_history(prefix => 'k/', partition => 'far') LIMIT 2", 'k/10000 k/10001' ],
+	[ "SELECT key FROM paxos_as_of_time(now(), prefix => 'k/', partition => 'far') ORDER BY key LIMIT 1 OFFSET 1", 'k/10001' ],
+	[ "SELECT kind, key, seen FROM paxos_watch(NULL, 'k/', partition => 'far') LIMIT 2", 'clear|| put|k/10000|' ],
 	[ "SELECT count(*) FROM $far WHERE key > 'k/2' AND key < 'k/1'", '0' ])
 {
 	is($first->query(1, "SET work_mem = '64kB'; SET temp_file_limit = 0; $_->[0]") =~ s/\n/ /gr, $_->[1], $_->[0]);

@@ -108,6 +108,37 @@ subtest 'a watch' => sub {
 	like("@{ $answer->{rows} }", qr/^(put\tc|idle\t\S*)$/, 'and hears nothing twice');
 };
 
+subtest 'what a history costs' => sub {
+	my $shard = $store->shard('b');
+	my $entries = q{SELECT pg_stat_get_xact_tuples_returned('paxoskv.kv_key'::regclass)};
+	my $session;
+	my $run = sub {
+		my (undef, $before, $answer, $after) = map { $session->ask($_)->{value} } 'BEGIN', $entries, $_[0], $entries, 'COMMIT';
+		return ($answer, $after - $before);
+	};
+
+	on('a', q{
+		SELECT paxos_batch(array_agg('idle/' || i), array_agg(''::text), 'large') FROM generate_series(1, 2000) AS i;
+		SELECT paxos_keep_history('', '1 day', 'large');
+		SELECT paxos_move_range('b', 'large');
+		SELECT count(paxos_put('busy', i, 'large')) FROM generate_series(1, 300) AS i});
+	my $after = on('b', 'SELECT paxos_sync()');
+	on('b', q{SELECT paxos_put('idle/7', 'new', 'large')});
+	$shard->stop(1);
+	$shard->start(1);
+	$shard->wait_until_formed;
+	$session = $shard->client(1);
+	my ($answer, $n) = $run->("SELECT string_agg(kind || ' ' || key, ', ') FROM paxos_watch($after, '', '0', 'large')");
+	is($answer, 'put idle/7', 'a watch resumes after a restart');
+	cmp_ok($n, '<', 100, '... without reading the keys that have no record');
+
+	my $as_of = q{SELECT value FROM paxos_as_of_time(clock_timestamp(), prefix => 'busy', partition => 'large')};
+	$run->($as_of);
+	cmp_ok(($run->($as_of))[1], '<', 100, 'a session remembers the dates of a history');
+	on('a', q{SELECT paxos_move_range('a', 'large'); SELECT paxos_put('busy', 'away', 'large'); SELECT paxos_move_range('b', 'large')});
+	is(($run->($as_of))[0], 'away', '... and finds the changes that were made while its keys were away');
+};
+
 subtest 'a shard that is down' => sub {
 	$store->shard('b')->stop(1);
 	like($store->shard('a')->client(1)->ask('SELECT paxos_request_id()')->{rows}[0], qr/\.0!/, 'does not keep others from making IDs');

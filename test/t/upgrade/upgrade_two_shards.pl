@@ -48,6 +48,9 @@ sub work
 				'first', "a range moves to shard $name");
 			is($store->query($name, $first_put), $first_revision, '... which recognizes the old request ID');
 
+			is($store->query($_, "SELECT kind, key FROM paxos_watch(NULL, 'k', partition => 'in $name') LIMIT 2"), "clear|\nput|k", "shard $_ lists keys with a LIMIT")
+			  for $store->names;
+
 			my @states = map { $store->shard($name)->answer(1, "SET ROLE app; SELECT paxos_put('$_', 'x', 'config')")->{state} }
 			  qw(app/1 other app/2);
 			is("@states", '00000 42501 53400', "the grant and the quota apply through shard $name");
