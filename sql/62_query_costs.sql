@@ -46,6 +46,13 @@ INSERT INTO queries VALUES
 	(true, $$SELECT max(key) FROM %s WHERE starts_with(key, 'q/10999')$$),
 	(true, $$SELECT * FROM %s WHERE key ^@ 'q/11000' ORDER BY key$$),
 	(true, $$SELECT * FROM %s WHERE key > (SELECT NULL::text)$$),
+	(true, $$SELECT * FROM %s WHERE key IN ('q/119999', 'q/100000', 'r', NULL, 'q/100000', 'q/b', 'q/109999') ORDER BY key$$),
+	(true, $$SELECT * FROM %s WHERE key IN ('q/119999', 'q/100000', 'q/110000x', 'q/a') AND key < 'q/a' ORDER BY key DESC LIMIT 2$$),
+	(true, $$SELECT * FROM %s WHERE key = ANY ((SELECT NULL::text[])::text[])$$),
+	(true, $$SELECT id, (SELECT max(key) FROM %s WHERE key = ANY (ARRAY[flag, 'q/100001'])) FROM orders WHERE id < 4 ORDER BY id$$),
+	(true, $$SELECT * FROM %s WHERE key >= 'q/109998' ORDER BY key LIMIT 3$$),
+	(true, $$SELECT * FROM %s WHERE key <= 'q/110001' ORDER BY key DESC LIMIT 4$$),
+	(false, $$SELECT * FROM %s WHERE key = ALL ('{}') AND key <> ALL ('{q/a}') ORDER BY key DESC LIMIT 3$$),
 	(true, $$SELECT * FROM %s ORDER BY key DESC LIMIT 5$$),
 	(true, $$SELECT max(key) FROM %s$$),
 	(true, $$SELECT min(key), min(key) || '!' FROM %s WHERE key > 'q/110000' AND value LIKE '%%7'$$),
@@ -100,6 +107,17 @@ BEGIN
 		jsonb_path_query_first(plan, '$.** ? (@."Node Type" == "Custom Scan")."Rows Removed by Filter"');
 END
 $$;
+-- Each own write that a range collects has its create revision looked up, so the pages show that it collects no more than it needs.
+SELECT count(paxos_put(flag, 'own')) FROM orders WHERE id BETWEEN 1000 AND 2000;
+DO $$
+DECLARE
+	plan jsonb;
+BEGIN
+	EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON)
+	SELECT (SELECT max(key) FROM paxos_prefix('q/101')), (SELECT key FROM paxos_prefix('q/101', 1)) INTO plan;
+	RAISE NOTICE 'is cheap: %', (plan -> 0 -> 'Plan' ->> 'Shared Hit Blocks')::int < 80;
+END
+$$;
 ROLLBACK;
 SELECT paxos_delete_prefix('q/'), paxos_delete('r');
 
@@ -116,7 +134,23 @@ SELECT pg_temp.answer(query), pg_temp.pages(query) < 30 AS is_cheap FROM (VALUES
 -- One more key for a lease that has many.
 SELECT count(paxos_lease_put(:lease, 'leased/' || i, '')) FROM generate_series(1, 500) AS i;
 SELECT pg_temp.pages(format($$SELECT paxos_lease_put(%s, 'leased/' || random(), '')$$, :lease)) < 80 AS is_cheap;
+
+-- The lease of a key is found in the index.
+SELECT paxos_put('unleased', '') > 0 AS written;
+SELECT pg_temp.answer(query), pg_temp.pages(query) < 40 AS is_cheap FROM (VALUES
+	($$SELECT paxoskv.lease_of('default', 'unleased')$$), ($$SELECT paxoskv.lease_of('default', 'leased/1') = $$ || :lease)) AS q (query);
+SELECT paxos_delete('unleased');
+
+-- A lock with many waiters is found to be taken at once.
+SELECT count(paxos_lease_lock(paxos_lease('1 hour'), 'lock 15', '0')) FROM generate_series(1, 300);
+SELECT pg_temp.answer(query), pg_temp.pages(query) < 20 AS is_cheap FROM (VALUES ($$SELECT paxos_try_lock('lock 15')$$)) AS q (query);
 SELECT count(paxos_end_lease(lease)) FROM paxoskv.leases WHERE ttl = '1 hour';
+
+-- One quota among many.
+SELECT count(paxos_set_quota('quota ' || i, max_keys => i)) FROM generate_series(1, 100) AS i;
+SELECT pg_temp.answer(query), pg_temp.pages(query) < 20 AS is_cheap
+FROM (VALUES ($$SELECT max_keys FROM paxoskv.quotas WHERE partition = 'quota 15'$$)) AS q (query);
+SELECT count(paxos_drop_quota('quota ' || i)) FROM generate_series(1, 100) AS i;
 
 -- Earlier versions, among many.
 SELECT paxos_keep_history('versions/', '1 hour') > 0 AS kept;

@@ -235,7 +235,7 @@ FROM paxoskv.kv AS k
 		AND u.key OPERATOR(pg_catalog.=) pg_catalog.concat('policy/usage/', pg_catalog.substr(k.key, 14)) OFFSET 0) AS u
 WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
 	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/quota/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/quota0'::pg_catalog.text
-OFFSET 0;
+	AND k.key OPERATOR(pg_catalog.=) coalesce(k.key, pg_catalog.concat('policy/quota/', pg_catalog.substr(k.key, 14)));
 
 CREATE OR REPLACE VIEW paxoskv.histories WITH (security_barrier) AS
 SELECT pg_catalog.convert_from(pg_catalog.substr(n.bytes, 1, n.length), 'UTF8') AS partition,

@@ -1799,8 +1799,7 @@ FROM paxoskv.kv AS k
 WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
 	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/restricted/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/restricted0'::pg_catalog.text;
 
--- The last OFFSET keeps a user's conditions, and the casts in them, from being evaluated on other keys of the partition.  The other one
--- forces a lookup for each row, as in paxoskv.leases.
+-- OFFSET and COALESCE have the same purposes as in paxoskv.leases.
 CREATE VIEW paxoskv.quotas WITH (security_barrier) AS
 SELECT pg_catalog.substr(k.key, 14) AS partition,
 	pg_catalog.split_part(u.value, ' ', 1)::pg_catalog.int8 AS keys,
@@ -1812,7 +1811,7 @@ FROM paxoskv.kv AS k
 		AND u.key OPERATOR(pg_catalog.=) pg_catalog.concat('policy/usage/', pg_catalog.substr(k.key, 14)) OFFSET 0) AS u
 WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
 	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/quota/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/quota0'::pg_catalog.text
-OFFSET 0;
+	AND k.key OPERATOR(pg_catalog.=) coalesce(k.key, pg_catalog.concat('policy/quota/', pg_catalog.substr(k.key, 14)));
 
 CREATE VIEW paxoskv.usage WITH (security_barrier) AS
 SELECT q.partition, q.keys, q.bytes, q.max_keys, q.max_bytes FROM paxoskv.quotas AS q

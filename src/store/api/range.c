@@ -7,18 +7,12 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "access/relscan.h"
-#include "access/stratnum.h"
 #include "access/table.h"
-#include "catalog/pg_collation.h"
 #include "executor/executor.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
-#include "utils/memutils.h"
-#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "store/api/range.h"
@@ -27,63 +21,6 @@
 #include "store/client/privileges.h"
 
 /* ---------------------------------------------------------------- scanning */
-
-static KeyRange narrow_range(KeyRange range, const RowWindow *window)
-{
-	TextArgument start = window->start;
-	TextArgument end = window->end;
-
-	if (start.data != NULL && compare_bytes(start.data, start.length, range.start, range.start_length) > 0)
-	{
-		range.start = start.data;
-		range.start_length = start.length;
-	}
-	if (end.data != NULL &&
-		(range.end == NULL || compare_bytes(end.data, end.length, range.end, range.end_length) < 0))
-	{
-		range.end = end.data;
-		range.end_length = end.length;
-	}
-	return range;
-}
-
-/* Their number is the same for every window.  No text has the byte 0xFF, so it is above all keys. */
-static int make_conditions(const RowQuery *query, const RowWindow *window, ScanKey conditions)
-{
-	KeyRange range = narrow_range(query->range, window);
-
-	store_text_condition(&conditions[0], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, range.partition,
-						 range.partition_length);
-	if (query->keys != NULL)
-	{
-		ScanKeyEntryInitialize(&conditions[1], SK_SEARCHARRAY, KV_KEY, BTEqualStrategyNumber, InvalidOid,
-							   C_COLLATION_OID, F_TEXTEQ, query->key_array);
-		return 2;
-	}
-	store_text_condition(&conditions[1], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE, range.start,
-						 range.start_length);
-	store_text_condition(&conditions[2], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT,
-						 range.end != NULL ? range.end : "\xFF", range.end != NULL ? range.end_length : 1);
-	return 3;
-}
-
-/* The index allocates in the current context, and keeps pointers to the conditions' arguments. */
-static void position_scan(RowScan *scan, const RowWindow *window)
-{
-	ScanKeyData conditions[3];
-	MemoryContext caller;
-	int n;
-
-	MemoryContextReset(scan->bounds_memory);
-	caller = MemoryContextSwitchTo(scan->bounds_memory);
-	n = make_conditions(&scan->query, window, conditions);
-	MemoryContextSwitchTo(scan->memory);
-	if (scan->scan == NULL)
-		scan->scan = systable_beginscan_ordered(scan->table, scan->index, scan->snapshot, n, conditions);
-	else
-		index_rescan(scan->scan->iscan, conditions, n, NULL, 0);
-	MemoryContextSwitchTo(caller);
-}
 
 static void check_privileges(const RowQuery *query)
 {
@@ -94,28 +31,40 @@ static void check_privileges(const RowQuery *query)
 							  query->keys[i]);
 }
 
-/* Returns false if this shard does not own all the keys. */
+/* Returns false if this shard does not own all the keys.  The table is locked before the snapshot is taken. */
 static bool begin_here(RowScan *scan, const ShardRead *read)
 {
-	int n_columns;
-
 	shard_wait_for_read(read);
 	scan->table = store_open_table("kv");
-	scan->index = index_open(RelationGetReplicaIndex(scan->table), AccessShareLock);
 	if (!shard_push_snapshot(read))
 	{
-		index_close(scan->index, AccessShareLock);
 		table_close(scan->table, AccessShareLock);
 		return false;
 	}
 	scan->snapshot = RegisterSnapshot(GetActiveSnapshot());
 	PopActiveSnapshot();
 	check_privileges(&scan->query);
-	scan->bounds_memory = AllocSetContextCreate(scan->memory, "paxoskv bounds", ALLOCSET_SMALL_SIZES);
-	n_columns = RelationGetDescr(scan->table)->natts;
-	scan->columns = palloc(sizeof(Datum) * n_columns);
-	scan->column_nulls = palloc(sizeof(bool) * n_columns);
 	return true;
+}
+
+/* The index scan allocates in the current memory context, and keeps a pointer to the array. */
+static void position_here(RowScan *scan, const RowWindow *window)
+{
+	KeyRange range = key_range_intersect(scan->query.range, window->bounds);
+	MemoryContext caller = MemoryContextSwitchTo(scan->memory);
+	ArrayType *previous = scan->window_keys;
+	ArrayType *keys = scan->query.key_array;
+
+	if (window->keys != NULL)
+		keys = scan->window_keys = DatumGetArrayTypePCopy(PointerGetDatum(window->keys));
+	if (scan->stored.scan == NULL)
+		kv_scan_begin_listed(&scan->stored, &range, keys, scan->snapshot);
+	else
+		kv_scan_restart(&scan->stored, &range, keys);
+	scan->stored.direction = scan->is_backward ? BackwardScanDirection : ForwardScanDirection;
+	if (previous != NULL)
+		pfree(previous);
+	MemoryContextSwitchTo(caller);
 }
 
 static void store_row(const ShardKeyValue *row, void *argument)
@@ -156,10 +105,11 @@ static int compare_own_writes(const ListCell *left, const ListCell *right)
 }
 
 /* They are collected at the start, so a query that writes while it reads does not meet its own rows. */
-static List *collect_own_writes(const RowQuery *query, const KeyRange *range)
+static List *collect_own_writes(const RowScan *scan, const KeyRange *range, uint64 max_rows)
 {
+	const RowQuery *query = &scan->query;
 	TextArgument partition = {query->range.partition, query->range.partition_length};
-	List *found = query->keys == NULL ? deferred_writes_in_range(range) : NIL;
+	List *found = query->keys == NULL ? deferred_writes_in_range(range, scan->is_backward, max_rows) : NIL;
 	List *distinct = NIL;
 	OwnWrite *write;
 	ListCell *cell;
@@ -196,19 +146,21 @@ RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query, RowW
 {
 	RowScan *scan = palloc0(sizeof(RowScan));
 	const RowQuery *query = &scan->query;
-	uint64 max_rows = window.is_final && !window.is_backward ? window.max_rows : PG_UINT64_MAX;
+	uint64 max_rows = window.is_final ? window.max_rows : PG_UINT64_MAX;
 	KeyRange range;
 	ShardRead read;
 
 	scan->memory = CurrentMemoryContext;
 	read_query(fcinfo, &scan->query);
-	range = window.is_final ? narrow_range(query->range, &window) : query->range;
-	scan->own_writes = collect_own_writes(query, &range);
+	range = window.is_final ? key_range_intersect(query->range, window.bounds) : query->range;
 	scan->is_backward = window.is_backward;
 	if (query->limited)
 		max_rows = query->max_rows;
-	/* Each of those may hide a stored row. */
-	if (max_rows != PG_UINT64_MAX)
+	scan->own_writes = collect_own_writes(scan, &range, max_rows);
+	/* Another shard counts rows from the start of the range, and each own write may hide one of them. */
+	if (window.is_backward)
+		max_rows = PG_UINT64_MAX;
+	else if (max_rows != PG_UINT64_MAX)
 		max_rows += list_length(scan->own_writes);
 	read = (ShardRead){shard_span_of_range(&range), query->keys, query->n_keys, query->level, max_rows};
 	if (!shard_read_seems_local(&read) || !begin_here(scan, &read))
@@ -227,32 +179,25 @@ static bool next_fetched(RowScan *scan, Datum *values, bool *nulls)
 	return true;
 }
 
-static bool next_stored(RowScan *scan, Datum *values, bool *nulls)
+static void pick_columns(Datum *values, bool *nulls, const Datum *columns, const bool *column_nulls)
 {
-	MemoryContext caller;
-	HeapTuple tuple;
-
-	/* The index notes things for later as it steps. */
-	caller = MemoryContextSwitchTo(scan->memory);
-	if (scan->fetched != NULL)
-	{
-		bool found = next_fetched(scan, values, nulls);
-
-		MemoryContextSwitchTo(caller);
-		return found;
-	}
-	tuple = systable_getnext_ordered(scan->scan,
-									 scan->is_backward ? BackwardScanDirection : ForwardScanDirection);
-	MemoryContextSwitchTo(caller);
-	if (!HeapTupleIsValid(tuple))
-		return false;
-	heap_deform_tuple(tuple, RelationGetDescr(scan->table), scan->columns, scan->column_nulls);
 	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
 	{
-		values[i] = scan->columns[key_value_columns[i] - 1];
-		nulls[i] = scan->column_nulls[key_value_columns[i] - 1];
+		values[i] = columns[key_value_columns[i] - 1];
+		nulls[i] = column_nulls[key_value_columns[i] - 1];
 	}
-	return true;
+}
+
+/* The index scan and the tuplestore allocate as they advance. */
+static bool next_stored(RowScan *scan, Datum *values, bool *nulls)
+{
+	MemoryContext caller = MemoryContextSwitchTo(scan->memory);
+	bool found = scan->fetched != NULL ? next_fetched(scan, values, nulls) : kv_scan_next(&scan->stored);
+
+	MemoryContextSwitchTo(caller);
+	if (found && scan->fetched == NULL)
+		pick_columns(values, nulls, scan->stored.columns, scan->stored.nulls);
+	return found;
 }
 
 /* Compares the next stored row's key with that of an own write, which may be NULL.  The end of either comes last. */
@@ -302,11 +247,7 @@ static bool next_merged(RowScan *scan, Datum *values, bool *nulls)
 	sql_columns_of_own_write(columns, column_nulls,
 							 (TextArgument){scan->query.range.partition, scan->query.range.partition_length},
 							 write);
-	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
-	{
-		values[i] = columns[key_value_columns[i] - 1];
-		nulls[i] = column_nulls[key_value_columns[i] - 1];
-	}
+	pick_columns(values, nulls, columns, column_nulls);
 	return true;
 }
 
@@ -320,14 +261,18 @@ bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
 
 void row_scan_restart(RowScan *scan, RowWindow window)
 {
+	const KeyRange *bounds = &window.bounds;
+
 	scan->n_rows = 0;
-	scan->first_own = window.start.data != NULL ? find_own_write(scan, window.start) : 0;
-	scan->end_own =
-		window.end.data != NULL ? find_own_write(scan, window.end) : list_length(scan->own_writes);
+	scan->first_own =
+		bounds->start != NULL ? find_own_write(scan, (TextArgument){bounds->start, bounds->start_length}) : 0;
+	scan->end_own = bounds->end != NULL
+						? find_own_write(scan, (TextArgument){bounds->end, bounds->end_length})
+						: list_length(scan->own_writes);
 	scan->has_ahead = scan->is_at_end = false;
 	if (scan->fetched == NULL)
 	{
-		position_scan(scan, &window);
+		position_here(scan, &window);
 		return;
 	}
 	tuplestore_rescan(scan->fetched);
@@ -343,9 +288,8 @@ void row_scan_end(RowScan *scan)
 		tuplestore_end(scan->fetched);
 		return;
 	}
-	systable_endscan_ordered(scan->scan);
+	kv_scan_end(&scan->stored);
 	UnregisterSnapshot(scan->snapshot);
-	index_close(scan->index, AccessShareLock);
 	table_close(scan->table, AccessShareLock);
 }
 
@@ -388,22 +332,28 @@ static void read_get_many(FunctionCallInfo fcinfo, RowQuery *query)
 		sql_check_key(partition, keys[i]);
 	query->keys = keys;
 	query->n_keys = n;
-	query->key_array = PointerGetDatum(PG_GETARG_ARRAYTYPE_P_COPY(0));
+	query->key_array = PG_GETARG_ARRAYTYPE_P_COPY(0);
 }
 
 /* Bounds may be longer than any key: the next page of one that ends with the longest key begins so. */
 static void read_range(FunctionCallInfo fcinfo, RowQuery *query)
 {
-	RowWindow bounds = {0};
+	TextArgument start = {"", 0};
+	TextArgument end = {0};
 
 	set_limit(query, fcinfo, 2);
 	add_partition(query, sql_text_argument(fcinfo, 3, "partition"));
 	query->level = sql_consistency_argument(fcinfo, 4);
 	if (!PG_ARGISNULL(0))
-		bounds.start = sql_text_argument(fcinfo, 0, "start_key");
+		start = sql_text_argument(fcinfo, 0, "start_key");
 	if (!PG_ARGISNULL(1))
-		bounds.end = sql_text_argument(fcinfo, 1, "end_key");
-	query->range = narrow_range(query->range, &bounds);
+		end = sql_text_argument(fcinfo, 1, "end_key");
+	query->range = (KeyRange){query->range.partition,
+							  query->range.partition_length,
+							  start.data,
+							  start.length,
+							  end.data,
+							  end.length};
 }
 
 static void read_prefix(FunctionCallInfo fcinfo, RowQuery *query)

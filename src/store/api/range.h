@@ -8,10 +8,7 @@
 
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/skey.h"
 #include "fmgr.h"
-#include "utils/relcache.h"
 #include "utils/snapshot.h"
 #include "utils/tuplestore.h"
 
@@ -29,15 +26,15 @@ typedef struct RowQuery
 	KeyRange range;
 	const TextArgument *keys;
 	int n_keys;
-	Datum key_array; /* the same keys */
+	ArrayType *key_array; /* the same keys */
 } RowQuery;
 
 /* What the rest of a query will use of a call that has neither a list of keys nor max_rows. */
 typedef struct RowWindow
 {
-	/* Further bounds, or NULL data.  Rows outside them may or may not be returned. */
-	TextArgument start;
-	TextArgument end;
+	/* Rows outside these two may or may not be returned. */
+	KeyRange bounds; /* its partition is not set, and either bound can be NULL */
+	ArrayType *keys; /* of text; NULL either at every restart or at none */
 	bool is_backward;
 	bool is_final;   /* no restart has other bounds */
 	uint64 max_rows; /* of those within the bounds; it needs is_final */
@@ -68,13 +65,10 @@ typedef struct RowScan
 	bool is_backward;
 	uint64 n_rows; /* given since it began */
 	Relation table;
-	Relation index;
 	Snapshot snapshot;
-	SysScanDesc scan;
-	MemoryContext bounds_memory;
-	Datum *columns; /* of the row in hand */
-	bool *column_nulls;
-	/* Instead of all that, if other shards own some of the keys: their rows as paxoskv.key_value, and the one in hand. */
+	KvScan stored;
+	ArrayType *window_keys; /* a copy, for as long as the index scan uses it */
+	/* Instead of those, if other shards own some of the keys: their rows as paxoskv.key_value, and the one in hand. */
 	Tuplestorestate *fetched;
 	TupleTableSlot *slot;
 	/* The transaction's deferred writes, as OwnWrites in ascending order.  They replace the stored rows of their keys. */

@@ -7,6 +7,7 @@
 #include "access/htup_details.h"
 #include "access/relscan.h"
 #include "access/table.h"
+#include "catalog/pg_collation.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -43,31 +44,85 @@ KeyRange key_range_of_key(const char *partition, uint32 partition_length, const 
 		key_length + 1};
 }
 
-void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)
+KeyRange key_range_intersect(KeyRange range, KeyRange other)
 {
-	ScanKey keys = scan->conditions;
-	int n = 0;
+	if (other.start != NULL && (range.start == NULL || compare_bytes(other.start, other.start_length,
+																	 range.start, range.start_length) > 0))
+	{
+		range.start = other.start;
+		range.start_length = other.start_length;
+	}
+	if (other.end != NULL &&
+		(range.end == NULL || compare_bytes(other.end, other.end_length, range.end, range.end_length) < 0))
+	{
+		range.end = other.end;
+		range.end_length = other.end_length;
+	}
+	return range;
+}
 
+/* The positions in KvScan.conditions. */
+enum
+{
+	CONDITION_PARTITION,
+	CONDITION_START,
+	CONDITION_END,
+	CONDITION_LIST
+};
+
+/* No text has the byte 0xFF, so it can stand for a missing end.  A restart cannot change the number of conditions. */
+static void set_bounds(KvScan *scan, const KeyRange *range, ArrayType *keys)
+{
+	store_text_condition(&scan->conditions[CONDITION_START], KV_KEY, BTGreaterEqualStrategyNumber,
+						 F_TEXT_PATTERN_GE, range->start, range->start_length);
+	store_text_condition(&scan->conditions[CONDITION_END], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT,
+						 range->end != NULL ? range->end : "\xFF",
+						 range->end != NULL ? range->end_length : 1);
+	if (keys != NULL)
+		ScanKeyEntryInitialize(&scan->conditions[CONDITION_LIST], SK_SEARCHARRAY, KV_KEY,
+							   BTEqualStrategyNumber, InvalidOid, C_COLLATION_OID, F_TEXTEQ,
+							   PointerGetDatum(keys));
+}
+
+void kv_scan_begin_listed(KvScan *scan, const KeyRange *range, ArrayType *keys, Snapshot snapshot)
+{
 	scan->table = store_open_table("kv");
 	scan->index = index_open(RelationGetReplicaIndex(scan->table), AccessShareLock);
+	scan->direction = ForwardScanDirection;
 	scan->row_memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv key", ALLOCSET_SMALL_SIZES);
-	store_text_condition(&keys[n++], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, range->partition,
-						 range->partition_length);
-	store_text_condition(&keys[n++], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE, range->start,
-						 range->start_length);
-	if (range->end != NULL)
-		store_text_condition(&keys[n++], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT, range->end,
-							 range->end_length);
-	scan->scan = systable_beginscan_ordered(scan->table, scan->index, snapshot, n, keys);
+	store_text_condition(&scan->conditions[CONDITION_PARTITION], KV_PARTITION, BTEqualStrategyNumber,
+						 F_TEXTEQ, range->partition, range->partition_length);
+	set_bounds(scan, range, keys);
+	scan->scan = systable_beginscan_ordered(scan->table, scan->index, snapshot,
+											CONDITION_LIST + (keys != NULL), scan->conditions);
+}
+
+void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)
+{
+	kv_scan_begin_listed(scan, range, NULL, snapshot);
+}
+
+static void rescan(KvScan *scan)
+{
+	index_rescan(scan->scan->iscan, scan->conditions, scan->scan->iscan->numberOfKeys, NULL, 0);
+}
+
+void kv_scan_restart(KvScan *scan, const KeyRange *range, ArrayType *keys)
+{
+	Assert(scan->scan->iscan->numberOfKeys == CONDITION_LIST + (keys != NULL));
+	pfree(DatumGetPointer(scan->conditions[CONDITION_START].sk_argument));
+	pfree(DatumGetPointer(scan->conditions[CONDITION_END].sk_argument));
+	set_bounds(scan, range, keys);
+	rescan(scan);
 }
 
 void kv_scan_seek(KvScan *scan, const char *start, uint32 start_length)
 {
-	Datum *bound = &scan->conditions[1].sk_argument;
+	Datum *bound = &scan->conditions[CONDITION_START].sk_argument;
 
 	pfree(DatumGetPointer(*bound));
 	*bound = PointerGetDatum(cstring_to_text_with_len(start, (int) start_length));
-	index_rescan(scan->scan->iscan, scan->conditions, scan->scan->iscan->numberOfKeys, NULL, 0);
+	rescan(scan);
 }
 
 uint32 kv_text_length(Datum value)
@@ -113,19 +168,39 @@ static const char *detoast(KvScan *scan, Datum value)
 
 bool kv_scan_next(KvScan *scan)
 {
-	bool nulls[KV_COLUMNS];
 	HeapTuple tuple;
 
 	CHECK_FOR_INTERRUPTS();
 	MemoryContextReset(scan->row_memory);
-	tuple = systable_getnext_ordered(scan->scan, ForwardScanDirection);
+	tuple = systable_getnext_ordered(scan->scan, scan->direction);
 	if (!HeapTupleIsValid(tuple))
 		return false;
-	heap_deform_tuple(tuple, RelationGetDescr(scan->table), scan->columns, nulls);
+	heap_deform_tuple(tuple, RelationGetDescr(scan->table), scan->columns, scan->nulls);
 	scan->place = tuple->t_self;
 	scan->key = detoast(scan, scan->columns[KV_KEY - 1]);
 	scan->key_length = kv_text_length(scan->columns[KV_KEY - 1]);
-	scan->value_length = nulls[KV_VALUE - 1] ? 0 : kv_text_length(scan->columns[KV_VALUE - 1]);
+	scan->value_length = scan->nulls[KV_VALUE - 1] ? 0 : kv_text_length(scan->columns[KV_VALUE - 1]);
+	return true;
+}
+
+bool kv_scan_next_index_entry(KvScan *scan)
+{
+	IndexScanDesc index_scan = scan->scan->iscan;
+	bool is_null;
+	Datum key;
+
+	CHECK_FOR_INTERRUPTS();
+	MemoryContextReset(scan->row_memory);
+	if (!index_scan->xs_want_itup)
+	{
+		index_scan->xs_want_itup = true;
+		rescan(scan);
+	}
+	if (index_getnext_tid(index_scan, scan->direction) == NULL)
+		return false;
+	key = index_getattr(index_scan->xs_itup, KV_KEY, index_scan->xs_itupdesc, &is_null);
+	scan->key = detoast(scan, key);
+	scan->key_length = kv_text_length(key);
 	return true;
 }
 

@@ -8,6 +8,7 @@
 #include "access/stratnum.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "lib/rbtree.h"
 #include "lib/stringinfo.h"
 #include "utils/fmgroids.h"
 #include "utils/hsearch.h"
@@ -25,7 +26,6 @@
 /* A key that the transaction has looked at or written, as it sees it. */
 typedef struct SeenKey
 {
-	struct state_hash name; /* of partition and key */
 	struct key_state row;
 	bool written;  /* by this transaction: it has no revision yet */
 	bool is_blind; /* it was overwritten without being read, so its create revision is yet to be looked up */
@@ -33,11 +33,20 @@ typedef struct SeenKey
 	uint64 rollbacks;  /* if not written: the entry is void after the next rollback to a savepoint */
 } SeenKey;
 
+/* The keys are in a tree, so that a range costs no more than the keys in it. */
+typedef struct SeenNode
+{
+	RBTNode node;
+	TextArgument partition;
+	TextArgument key;
+	SeenKey seen;
+} SeenNode;
+
 /* What a rollback to a savepoint needs to know about an operation. */
 typedef struct Undo
 {
 	SubTransactionId subtransaction;
-	bool was_seen; /* the operation is a write, and has replaced "before" */
+	SeenKey *changed; /* if the operation is a write: the entry that held "before" */
 	SeenKey before;
 } Undo;
 
@@ -57,7 +66,7 @@ static struct
 	uint32 n;
 	uint32 room;
 	uint64 bytes; /* of their keys and values */
-	HTAB *seen;   /* NULL: it must be rebuilt */
+	RBTree *seen; /* of SeenNode, in a memory context of its own; NULL: it must be rebuilt */
 	bool is_rebuilding;
 	uint64 rollbacks;
 	HTAB *checked; /* of CheckedKey, or NULL; unlike "seen", it survives a rollback to a savepoint */
@@ -65,10 +74,11 @@ static struct
 	bool has_deleted_checked;    /* the transaction itself has deleted a key that it has to check */
 } joined;
 
-static void discard(HTAB **table)
+static void discard_seen(void)
 {
-	hash_destroy(*table);
-	*table = NULL;
+	if (joined.seen != NULL)
+		MemoryContextDelete(GetMemoryChunkContext(joined.seen));
+	joined.seen = NULL;
 }
 
 bool deferred_writes_is_wanted(void)
@@ -94,8 +104,9 @@ void deferred_writes_forget(void)
 {
 	joined.n = 0;
 	joined.bytes = 0;
-	discard(&joined.seen);
-	discard(&joined.checked);
+	discard_seen();
+	hash_destroy(joined.checked);
+	joined.checked = NULL;
 }
 
 /* ---------------------------------------------------------------- what the transaction sees */
@@ -158,15 +169,64 @@ static void read_row(SeenKey *seen, const struct operation *operation)
 	table_close(table, AccessShareLock);
 }
 
+static const char *copy(const char *bytes, uint32 length)
+{
+	return length == 0 ? "" : memcpy(MemoryContextAllocHuge(TopTransactionContext, length), bytes, length);
+}
+
+static SeenNode node_of(const struct operation *operation)
+{
+	return (SeenNode){.partition = {operation->partition, operation->partition_length},
+					  .key = {operation->key, operation->key_length}};
+}
+
+/* A search that finds nothing passes both neighbors of its key.  PostgreSQL 15 has no other way to find them. */
+static struct
+{
+	int order_if_equal; /* not zero, to search just below or just above the key */
+	const SeenNode *below;
+	const SeenNode *above;
+} search;
+
+static int compare_nodes(const RBTNode *wanted, const RBTNode *passed, void *unused)
+{
+	const SeenNode *a = (const SeenNode *) wanted;
+	const SeenNode *b = (const SeenNode *) passed;
+	int order = compare_bytes(a->partition.data, a->partition.length, b->partition.data, b->partition.length);
+
+	if (order == 0)
+		order = compare_bytes(a->key.data, a->key.length, b->key.data, b->key.length);
+	if (order == 0)
+		order = search.order_if_equal;
+	*(order < 0 ? &search.above : &search.below) = b;
+	return order;
+}
+
+static void keep_node(RBTNode *existing, const RBTNode *new, void *unused)
+{
+}
+
+static RBTNode *allocate_node(void *memory)
+{
+	return MemoryContextAlloc(memory, sizeof(SeenNode));
+}
+
 static SeenKey *find_seen(const struct operation *operation, bool *found)
 {
-	struct state_hash name = name_of(operation);
-	SeenKey *seen = hash_search(joined.seen, &name, HASH_ENTER, found);
+	SeenNode wanted = node_of(operation);
+	SeenNode *node = (SeenNode *) rbt_find(joined.seen, &wanted.node);
+	bool is_new = false;
 
-	*found = *found && (seen->written || seen->rollbacks == joined.rollbacks);
+	if (node == NULL)
+	{
+		wanted.partition.data = copy(wanted.partition.data, wanted.partition.length);
+		wanted.key.data = copy(wanted.key.data, wanted.key.length);
+		node = (SeenNode *) rbt_insert(joined.seen, &wanted.node, &is_new);
+	}
+	*found = !is_new && (node->seen.written || node->seen.rollbacks == joined.rollbacks);
 	if (!*found)
-		*seen = (SeenKey){.name = name, .rollbacks = joined.rollbacks};
-	return seen;
+		node->seen = (SeenKey){.rollbacks = joined.rollbacks};
+	return &node->seen;
 }
 
 /* Applies one of the waiting writes to what the transaction sees.  Their values are final, so this cannot fail. */
@@ -177,7 +237,7 @@ static void see_write(uint32 index)
 	struct operation_result result;
 
 	Assert(!operation_can_fail(&joined.operations[index]));
-	joined.undo[index].was_seen = true;
+	joined.undo[index].changed = seen;
 	joined.undo[index].before = *seen;
 	/* After a rollback to a savepoint, the TTL that the write keeps has to be read again. */
 	if (!found && joined.operations[index].keeps_ttl)
@@ -202,10 +262,12 @@ static void look_up_creation(SeenKey *seen)
 /* What was seen of keys that were only looked at is looked up again when it is needed. */
 static void see_anew(void)
 {
-	HASHCTL control = {
-		.keysize = sizeof(struct state_hash), .entrysize = sizeof(SeenKey), .hcxt = TopTransactionContext};
+	MemoryContext memory =
+		AllocSetContextCreate(TopTransactionContext, "paxoskv keys of a transaction", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(memory);
 
-	joined.seen = hash_create("keys of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	joined.seen = rbt_create(sizeof(SeenNode), compare_nodes, keep_node, allocate_node, NULL, memory);
+	MemoryContextSwitchTo(caller);
 	joined.is_rebuilding = true;
 	for (uint32 i = 0; i < joined.n; i++)
 		if (operation_type(&joined.operations[i])->writes)
@@ -215,13 +277,13 @@ static void see_anew(void)
 
 static SeenKey *find_written(const struct operation *operation)
 {
-	struct state_hash name = name_of(operation);
-	SeenKey *seen;
+	SeenNode wanted = node_of(operation);
+	SeenNode *node;
 
 	if (joined.seen == NULL)
 		see_anew();
-	seen = hash_search(joined.seen, &name, HASH_FIND, NULL);
-	return seen != NULL && seen->written ? seen : NULL;
+	node = (SeenNode *) rbt_find(joined.seen, &wanted.node);
+	return node != NULL && node->seen.written ? &node->seen : NULL;
 }
 
 static OwnWrite *own_write(SeenKey *seen)
@@ -247,29 +309,44 @@ OwnWrite *deferred_writes_find(TextArgument partition, TextArgument key)
 	return seen != NULL ? own_write(seen) : NULL;
 }
 
-List *deferred_writes_in_range(const struct key_range *range)
+/* Returns the nearest key in that direction from just below "from", or from just above it if "offset" is positive. */
+static SeenNode *find_neighbor(const SeenNode *from, int offset, bool is_backward)
 {
+	search.below = search.above = NULL;
+	search.order_if_equal = offset;
+	(void) rbt_find(joined.seen, &from->node);
+	search.order_if_equal = 0;
+	return unconstify(SeenNode *, is_backward ? search.below : search.above);
+}
+
+List *deferred_writes_in_range(const struct key_range *range, bool is_backward, uint64 max_rows)
+{
+	SeenNode bound = {.partition = {range->partition, range->partition_length},
+					  .key = {range->start, range->start_length}};
 	List *writes = NIL;
 
-	for (uint32 i = 0; i < joined.n; i++)
-	{
-		const struct operation *operation = &joined.operations[i];
-		SeenKey *seen;
-
-		if (key_range_contains(range, operation->partition, operation->partition_length, operation->key,
-							   operation->key_length) &&
-			(seen = find_written(operation)) != NULL && seen->last_write == i)
-			writes = lappend(writes, own_write(seen));
-	}
+	if (joined.n == 0)
+		return NIL;
+	if (joined.seen == NULL)
+		see_anew();
+	/* No text has the byte 0xFF. */
+	if (is_backward)
+		bound.key =
+			range->end != NULL ? (TextArgument){range->end, range->end_length} : (TextArgument){"\xFF", 1};
+	for (SeenNode *node = find_neighbor(&bound, -1, is_backward);
+		 node != NULL && max_rows > 0 &&
+		 key_range_contains(range, node->partition.data, node->partition.length, node->key.data,
+							node->key.length);
+		 node = find_neighbor(node, is_backward ? -1 : 1, is_backward))
+		if (node->seen.written)
+		{
+			writes = lappend(writes, own_write(&node->seen));
+			max_rows -= node->seen.row.exists;
+		}
 	return writes;
 }
 
 /* ---------------------------------------------------------------- what waits */
-
-static const char *copy(const char *bytes, uint32 length)
-{
-	return length == 0 ? "" : memcpy(MemoryContextAllocHuge(TopTransactionContext, length), bytes, length);
-}
 
 static uint64 bytes_of(const struct operation *operation)
 {
@@ -417,7 +494,7 @@ void deferred_writes_supersede(const struct operation *put, const List *checks, 
 		joined.operations[kept++] = joined.operations[i];
 	}
 	joined.n = kept;
-	discard(&joined.seen);
+	discard_seen();
 }
 
 void deferred_writes_append(const struct operation *operations, uint32 n_operations)
@@ -549,15 +626,15 @@ void deferred_writes_subxact_event(SubXactEvent event, SubTransactionId id)
 	if (joined.first_call >= id)
 		joined.first_call = InvalidSubTransactionId;
 	if (joined.is_rebuilding)
-		discard(&joined.seen);
+		discard_seen();
 	joined.rollbacks++;
 	while (kept > 0 && joined.undo[kept - 1].subtransaction >= id)
 	{
 		Undo *undo = &joined.undo[--kept];
 
-		if (undo->was_seen && joined.seen != NULL)
-			*(SeenKey *) hash_search(joined.seen, &undo->before.name, HASH_FIND, NULL) = undo->before;
-		undo->was_seen = false;
+		if (undo->changed != NULL && joined.seen != NULL)
+			*undo->changed = undo->before;
+		undo->changed = NULL;
 	}
 	for (uint32 i = kept; i < joined.n; i++)
 		if (operation_type(&joined.operations[i])->writes)

@@ -30,8 +30,8 @@ typedef struct OwnWrite
 
 /* For the read functions.  Returns NULL unless the transaction has written or deleted the key. */
 extern OwnWrite *deferred_writes_find(TextArgument partition, TextArgument key);
-/* Returns one OwnWrite for each such key in the range, in no particular order. */
-extern List *deferred_writes_in_range(const struct key_range *range);
+/* Returns one OwnWrite for each such key in the range, in that direction, and stops after max_rows that are not deleted. */
+extern List *deferred_writes_in_range(const struct key_range *range, bool is_backward, uint64 max_rows);
 
 /* Adds the deletes of leases that end with the COMMIT.  A key that the transaction has written is no longer attached, and stays. */
 extern void deferred_writes_append(const struct operation *operations, uint32 n_operations);

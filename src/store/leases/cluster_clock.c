@@ -34,7 +34,7 @@ Marks cluster_clock_read(void)
 	Marks read = {palloc(room * sizeof(struct lease_mark)), 0, 0};
 	uint64 revision;
 	const char *time = lookup_text(LEASES_PARTITION, LEASES_CLOCK, &revision);
-	LeaseWalk walk;
+	KvScan walk;
 	LeaseRow row;
 
 	read.time_ms = time != NULL ? strtou64(time, NULL, 10) : 0;
@@ -52,7 +52,7 @@ Marks cluster_clock_read(void)
 		}
 		read.marks[read.n++] = mark;
 	}
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 	return read;
 }
 

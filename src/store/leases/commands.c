@@ -3,14 +3,8 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
-#include "access/relscan.h"
-#include "access/stratnum.h"
-#include "access/table.h"
 #include "miscadmin.h"
-#include "utils/fmgroids.h"
 #include "utils/hsearch.h"
-#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
@@ -39,62 +33,37 @@
 
 /* ---------------------------------------------------------------- reading */
 
-void lease_walk_begin(LeaseWalk *walk, const char *from, const char *below, ScanDirection direction)
+void lease_walk_begin(KvScan *walk, const char *from, const char *below, ScanDirection direction)
 {
-	ScanKeyData keys[3];
+	KeyRange range = {LEASES_PARTITION,      strlen(LEASES_PARTITION), from, (uint32) strlen(from), below,
+					  (uint32) strlen(below)};
 
-	walk->table = store_open_table("kv");
-	walk->index = index_open(RelationGetReplicaIndex(walk->table), AccessShareLock);
+	kv_scan_begin(walk, &range, GetActiveSnapshot());
 	walk->direction = direction;
-	store_text_condition(&keys[0], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, LEASES_PARTITION,
-						 strlen(LEASES_PARTITION));
-	store_text_condition(&keys[1], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE, from,
-						 (uint32) strlen(from));
-	store_text_condition(&keys[2], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT, below,
-						 (uint32) strlen(below));
-	walk->scan = systable_beginscan_ordered(walk->table, walk->index, GetActiveSnapshot(), 3, keys);
 }
 
-static const char *copy_text(Datum datum, uint32 *length)
+bool lease_walk_next(KvScan *walk, LeaseRow *row)
 {
-	text *value = DatumGetTextPP(datum);
-
-	*length = (uint32) VARSIZE_ANY_EXHDR(value);
-	return pnstrdup(VARDATA_ANY(value), *length);
-}
-
-bool lease_walk_next(LeaseWalk *walk, LeaseRow *row)
-{
-	HeapTuple tuple = systable_getnext_ordered(walk->scan, walk->direction);
-	Datum values[KV_COLUMNS];
-	bool nulls[KV_COLUMNS];
-
-	if (!HeapTupleIsValid(tuple))
+	if (!kv_scan_next(walk))
 		return false;
-	heap_deform_tuple(tuple, RelationGetDescr(walk->table), values, nulls);
-	row->key = copy_text(values[KV_KEY - 1], &row->key_length);
-	row->value = copy_text(values[KV_VALUE - 1], &row->value_length);
-	row->revision = (uint64) DatumGetInt64(values[KV_REVISION - 1]);
-	row->create_revision = (uint64) DatumGetInt64(values[KV_CREATE_REVISION - 1]);
+	*row = (LeaseRow){.key = pnstrdup(walk->key, walk->key_length),
+					  .key_length = walk->key_length,
+					  .value = pnstrdup(kv_scan_value(walk), walk->value_length),
+					  .value_length = walk->value_length,
+					  .revision = DatumGetUInt64(walk->columns[KV_REVISION - 1]),
+					  .create_revision = DatumGetUInt64(walk->columns[KV_CREATE_REVISION - 1])};
 	return true;
-}
-
-void lease_walk_end(LeaseWalk *walk)
-{
-	systable_endscan_ordered(walk->scan);
-	index_close(walk->index, AccessShareLock);
-	table_close(walk->table, AccessShareLock);
 }
 
 /* The row with that key, of which no other key is the beginning. */
 static bool find_row(const char *key, LeaseRow *row)
 {
-	LeaseWalk walk;
+	KvScan walk;
 	bool found;
 
 	lease_walk_begin(&walk, key, psprintf("%s0", key), ForwardScanDirection);
 	found = lease_walk_next(&walk, row);
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 	return found;
 }
 
@@ -165,7 +134,7 @@ static void search_unindexed(Lease *leases, uint32 n)
 	for (uint32 i = n; i-- > 0 && !at_end;)
 	{
 		char below[LEASE_KEY_MAX];
-		LeaseWalk walk;
+		KvScan walk;
 		LeaseRow row;
 
 		if (leases[i].revision != 0)
@@ -179,7 +148,7 @@ static void search_unindexed(Lease *leases, uint32 n)
 			if (wanted != NULL && !take_lease(&row, wanted))
 				wanted->revision = 0;
 		}
-		lease_walk_end(&walk);
+		kv_scan_end(&walk);
 	}
 }
 
@@ -207,7 +176,8 @@ bool lease_find_named(const char *name, Lease *lease)
 	return find_row(key, &row) && take_lease(&row, lease);
 }
 
-void lease_walk_queue(LeaseWalk *walk, TextArgument lock, uint64 before)
+/* Begins a walk over a lock's queue, in no exact order.  It may leave out leases whose number is not below "before". */
+static void begin_queue(KvScan *walk, TextArgument lock, uint64 before)
 {
 	char name[LEASE_NAME_LENGTH + 1];
 	char from[LEASE_KEY_MAX];
@@ -219,18 +189,40 @@ void lease_walk_queue(LeaseWalk *walk, TextArgument lock, uint64 before)
 	lease_walk_begin(walk, from, below, ForwardScanDirection);
 }
 
+/* A lease's name begins with a slot that is below all of its tokens, so the leases that began after a place was taken need not be read. */
+bool lease_first_place(TextArgument lock, LeaseRow *first)
+{
+	char too_late[LEASE_NAME_LENGTH + 1] = "";
+	KvScan walk;
+	LeaseRow row;
+
+	*first = (LeaseRow){0};
+	PushActiveSnapshot(GetLatestSnapshot());
+	begin_queue(&walk, lock, PG_INT64_MAX);
+	while (lease_walk_next(&walk, &row) &&
+		   (first->key == NULL || strcmp(row.key + row.key_length - LEASE_NAME_LENGTH, too_late) < 0))
+		if (first->key == NULL || row.create_revision < first->create_revision)
+		{
+			*first = row;
+			lease_name(too_late, row.create_revision | LEASE_INDEXED, 0);
+		}
+	kv_scan_end(&walk);
+	PopActiveSnapshot();
+	return first->key != NULL;
+}
+
 const char *lease_predecessor(TextArgument lock, uint64 number)
 {
 	LeaseRow nearest = {0};
-	LeaseWalk walk;
+	KvScan walk;
 	LeaseRow row;
 
 	PushActiveSnapshot(GetLatestSnapshot());
-	lease_walk_queue(&walk, lock, number);
+	begin_queue(&walk, lock, number);
 	while (lease_walk_next(&walk, &row))
 		if (row.create_revision < number && row.create_revision > nearest.create_revision)
 			nearest = row;
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 	PopActiveSnapshot();
 	return nearest.key;
 }
@@ -248,13 +240,13 @@ uint64 lease_place_token(const char *key)
 
 uint64 lease_count(void)
 {
-	LeaseWalk walk;
+	KvScan walk;
 	uint64 n = 0;
 
 	lease_walk_begin(&walk, "lease/", "lease0", ForwardScanDirection);
-	while (HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction)))
+	while (kv_scan_next(&walk))
 		n++;
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 	return n;
 }
 
@@ -416,7 +408,7 @@ static void end_key(LeaseChange *change, const LeaseRow *row)
 		delete_number_row(change, row->revision);
 }
 
-static void begin_keys(LeaseWalk *walk, const char *lease)
+static void begin_keys(KvScan *walk, const char *lease)
 {
 	char from[LEASE_KEY_MAX];
 	char below[LEASE_KEY_MAX];
@@ -438,7 +430,7 @@ static bool may_write_attached_keys(const Lease *lease)
 {
 	TextArgument partition;
 	TextArgument key;
-	LeaseWalk walk;
+	KvScan walk;
 	LeaseRow row;
 	bool may_write = true;
 
@@ -450,37 +442,9 @@ static bool may_write_attached_keys(const Lease *lease)
 						 ? may_write_lock(lock_of_attachment(partition, key))
 						 : privileges_allow_key(PRIVILEGE_WRITE, partition, key)) ||
 					!read_attachment(&row, &partition, &key);
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 	PopActiveSnapshot();
 	return may_write;
-}
-
-bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease)
-{
-	uint64 revision = client_revision_of_key(partition.data, partition.length, key.data, key.length);
-	TextArgument its_partition;
-	TextArgument its_key;
-	char name[LEASE_NAME_LENGTH + 1];
-	LeaseWalk walk;
-	LeaseRow row;
-	bool found = false;
-
-	if (revision == 0)
-		return false;
-	/* The lease began before the key was written, and usually just before. */
-	lease_name(name, revision | LEASE_INDEXED, 0);
-	lease_walk_begin(&walk, "key/", psprintf("key/%s", name), BackwardScanDirection);
-	while (!found && lease_walk_next(&walk, &row))
-	{
-		CHECK_FOR_INTERRUPTS();
-		found =
-			row.revision == revision && read_attachment(&row, &its_partition, &its_key) &&
-			compare_bytes(its_partition.data, its_partition.length, partition.data, partition.length) == 0 &&
-			compare_bytes(its_key.data, its_key.length, key.data, key.length) == 0 &&
-			lease_find_named(pnstrdup(row.key + strlen("key/"), LEASE_NAME_LENGTH), lease);
-	}
-	lease_walk_end(&walk);
-	return found;
 }
 
 static bool is_own_lock(const Lease *lease)
@@ -521,7 +485,7 @@ void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renew
 	struct operation *delete;
 	char key[LEASE_KEY_MAX];
 	uint64 attached = 0;
-	LeaseWalk walk;
+	KvScan walk;
 	LeaseRow row;
 	uint32 n_keys = 0;
 
@@ -545,7 +509,7 @@ void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renew
 	begin_keys(&walk, lease->name);
 	while (lease_walk_next(&walk, &row) && ++n_keys <= KEYS_ENDED_MAX)
 		end_key(change, &row);
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 	/* K5: the rest goes with a new lease of that name, whose number nobody is told, and which runs out at once. */
 	lease_key(key, lease->name);
 	if (n_keys > KEYS_ENDED_MAX)
@@ -555,7 +519,7 @@ void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renew
 /* A lease's name begins with a slot, so the attachments from a dump precede all that this cluster has made. */
 void lease_change_end_restored_keys(LeaseChange *change)
 {
-	LeaseWalk walk;
+	KvScan walk;
 	LeaseRow row;
 	Lease lease;
 
@@ -563,7 +527,7 @@ void lease_change_end_restored_keys(LeaseChange *change)
 	while (change->n < KEYS_ENDED_MAX && lease_walk_next(&walk, &row) &&
 		   !lease_find_named(pnstrdup(row.key + strlen("key/"), LEASE_NAME_LENGTH), &lease))
 		end_key(change, &row);
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 }
 
 static const char *closed_key(uint64 number)
@@ -631,12 +595,46 @@ static struct state_hash hash_of_key(const struct operation *write)
 	return state_hash_bytes(partition.low, write->key, write->key_length);
 }
 
-static const char *attachment_key(const Lease *lease, const struct operation *write)
+static const char *attachment_suffix(const struct operation *write)
 {
 	struct state_hash hash = hash_of_key(write);
 
-	return psprintf("key/%s/%016llx%016llx", lease->name, (unsigned long long) hash.high,
-					(unsigned long long) hash.low);
+	return psprintf("/%016llx%016llx", (unsigned long long) hash.high, (unsigned long long) hash.low);
+}
+
+static const char *attachment_key(const Lease *lease, const struct operation *write)
+{
+	return psprintf("key/%s%s", lease->name, attachment_suffix(write));
+}
+
+/* No row leads from a key to its lease, because every put with a lease would have to write it. */
+bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease)
+{
+	uint64 revision = client_revision_of_key(partition.data, partition.length, key.data, key.length);
+	const uint32 suffix_at = strlen("key/") + LEASE_NAME_LENGTH;
+	char name[LEASE_NAME_LENGTH + 1];
+	struct operation write;
+	const char *suffix;
+	size_t suffix_length;
+	KvScan walk;
+	LeaseRow row;
+	bool found = false;
+
+	if (revision == 0)
+		return false;
+	set_name(&write, partition.data, partition.length, key.data, key.length);
+	suffix = attachment_suffix(&write);
+	suffix_length = strlen(suffix);
+	/* The lease began before the key was written, and usually just before. */
+	lease_name(name, revision | LEASE_INDEXED, 0);
+	lease_walk_begin(&walk, "key/", psprintf("key/%s", name), BackwardScanDirection);
+	while (!found && kv_scan_next_index_entry(&walk))
+		found = walk.key_length == suffix_at + suffix_length &&
+				memcmp(walk.key + suffix_at, suffix, suffix_length) == 0 &&
+				find_row(pnstrdup(walk.key, walk.key_length), &row) && row.revision == revision &&
+				lease_find_named(pnstrdup(row.key + strlen("key/"), LEASE_NAME_LENGTH), lease);
+	kv_scan_end(&walk);
+	return found;
 }
 
 void lease_change_end_place(LeaseChange *change, const Lease *lease, const char *key, uint64 token)
@@ -672,14 +670,13 @@ static bool attaches_new_key(const struct operation *operation, const char *pref
 /* If "is_exact" is false, this counts index entries without visiting the table.  The result is an upper bound, as it includes dead rows. */
 static uint32 count_attachments(const Lease *lease, bool is_exact)
 {
-	LeaseWalk walk;
+	KvScan walk;
 	uint32 n = 0;
 
 	begin_keys(&walk, lease->name);
-	while (is_exact ? HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction))
-					: index_getnext_tid(walk.scan->iscan, walk.direction) != NULL)
+	while (is_exact ? kv_scan_next(&walk) : kv_scan_next_index_entry(&walk))
 		n++;
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 	return n;
 }
 
@@ -709,7 +706,7 @@ static bool forget_detached_keys(const Lease *lease)
 	LeaseChange change = {0};
 	TextArgument partition;
 	TextArgument key;
-	LeaseWalk walk;
+	KvScan walk;
 	LeaseRow row;
 
 	(void) client_wait_for_read(READ_LINEARIZABLE);
@@ -722,7 +719,7 @@ static bool forget_detached_keys(const Lease *lease)
 		if (!read_attachment(&row, &partition, &key))
 			lease_change_require(lease_change_add(&change, OPERATION_DELETE, row.key), PRECONDITION_REVISION,
 								 row.revision);
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 	PopActiveSnapshot();
 	if (change.n > 0)
 		command_submit_preparatory(change.operations, change.n);

@@ -8,9 +8,7 @@
 
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "utils/relcache.h"
-
+#include "store/catalog/kv_scan.h"
 #include "store/client/client.h"
 #include "libs/command/leases.h"
 
@@ -25,20 +23,9 @@ typedef struct LeaseRow
 	uint64 create_revision;
 } LeaseRow;
 
-/* The rows of the leases' partition from a key on and below another, forwards or backwards. */
-typedef struct LeaseWalk
-{
-	Relation table;
-	Relation index;
-	SysScanDesc scan;
-	ScanDirection direction;
-} LeaseWalk;
-
-extern void lease_walk_begin(LeaseWalk *walk, const char *from, const char *below, ScanDirection direction);
-/* Begins a walk over a lock's queue, in no exact order.  It may leave out leases whose number is not below "before". */
-extern void lease_walk_queue(LeaseWalk *walk, TextArgument lock, uint64 before);
-extern bool lease_walk_next(LeaseWalk *walk, LeaseRow *row);
-extern void lease_walk_end(LeaseWalk *walk);
+/* Scans the leases' partition from one key up to another, in the active snapshot.  kv_scan_end() ends that. */
+extern void lease_walk_begin(KvScan *walk, const char *from, const char *below, ScanDirection direction);
+extern bool lease_walk_next(KvScan *walk, LeaseRow *row);
 
 typedef struct Lease
 {
@@ -53,12 +40,14 @@ typedef struct Lease
 /* Returns false if there is none, any more or yet.  The token of a lock finds the lease that owns it, whose number may be lower. */
 extern bool lease_find(uint64 number, Lease *lease);
 extern bool lease_find_named(const char *name, Lease *lease);
+/* Finds the place of the lock's holder, and returns false if the lock is free.  It takes its own snapshot. */
+extern bool lease_first_place(TextArgument lock, LeaseRow *first);
 /* Returns the key of the place right before that number in the lock's queue, or NULL.  It takes its own snapshot. */
 extern const char *lease_predecessor(TextArgument lock, uint64 number);
 /* Returns the token of the place with that key, or 0 if there is none.  It takes its own snapshot. */
 extern uint64 lease_place_token(const char *key);
 extern uint64 lease_count(void);
-/* Finds the lease that a key is attached to.  This scans the attached keys of the leases that are older than the key, newest first. */
+/* Finds the lease that a key is attached to.  This scans the index entries of the keys of the leases that are older than the key, newest first. */
 extern bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease);
 
 /* V2: raises 42501 unless the user may write the lease's lock and all its keys, which is needed to use, renew or end it. */

@@ -143,13 +143,13 @@ static void forget_all(KnownLeases *known)
 
 static void take_rows(KnownLeases *known, const char *from, const char *below)
 {
-	LeaseWalk walk;
+	KvScan walk;
 	LeaseRow row;
 
 	lease_walk_begin(&walk, from, below, ForwardScanDirection);
 	while (lease_walk_next(&walk, &row))
 		take_row(known, &row);
-	lease_walk_end(&walk);
+	kv_scan_end(&walk);
 }
 
 /* Leases that are there still keep their time. */

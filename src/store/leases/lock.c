@@ -48,30 +48,21 @@ static bool is_mine(const char *lease)
 	return lease_is_mine(lease, HOLD_LIFE) || lease_is_mine(lease, HOLD_MARK);
 }
 
-/* A connection that is not waiting can only have the first place, so the walk seldom goes further. */
+/* A connection that is not waiting can only have the first place.  One without terms belongs to another lease (K19). */
 static void find_own_place(Lock *lock)
 {
-	LeaseWalk walk;
-	LeaseRow row;
+	struct lease_terms terms;
+	const char *name;
+	LeaseRow first;
 
 	lock->place.number = 0;
-	if (lease_holder() == 0)
+	if (lease_holder() == 0 || !lease_first_place(lock->name, &first))
 		return;
-	PushActiveSnapshot(GetLatestSnapshot());
-	lease_walk_queue(&walk, lock->name, PG_INT64_MAX);
-	while (lock->place.number == 0 && lease_walk_next(&walk, &row))
-	{
-		const char *name = row.key + row.key_length - LEASE_NAME_LENGTH;
-		struct lease_terms terms;
-
-		/* A place without terms belongs to another lease (K19). */
-		if (!is_mine(name) || !lease_read_value(row.value, row.value_length, &terms))
-			continue;
-		strlcpy(lock->place.name, name, sizeof(lock->place.name));
-		lock->place.number = row.create_revision;
-	}
-	lease_walk_end(&walk);
-	PopActiveSnapshot();
+	name = first.key + first.key_length - LEASE_NAME_LENGTH;
+	if (!is_mine(name) || !lease_read_value(first.value, first.value_length, &terms))
+		return;
+	strlcpy(lock->place.name, name, sizeof(lock->place.name));
+	lock->place.number = first.create_revision;
 }
 
 static struct lease_terms terms_of(const Lock *lock, uint64 ttl_ms)
@@ -275,7 +266,7 @@ static bool take_again(Lock *lock)
 	/* A function that asks for a ttl takes nothing from who called it. */
 	if (pending == NULL && lease_is_mine(lock->place.name, HOLD_LIFE))
 		lock->ttl_ms = 0;
-	if (lease_predecessor(lock->name, lock->place.number) != NULL || !settle(lock))
+	if (!settle(lock))
 		return false;
 	pending_releases = list_delete_ptr(pending_releases, pending);
 	if (pending != NULL)
@@ -301,7 +292,7 @@ uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool waits)
 		lock->ttl_ms = requested_ttl_ms;
 		lease_let_go(lock->place.name);
 	}
-	if (!waits && lease_predecessor(name, PG_INT64_MAX) != NULL)
+	if (!waits && lease_first_place(name, &(LeaseRow){0}))
 		return 0;
 	if (!try_to_take(lock))
 		return 0;

@@ -28,6 +28,7 @@
 #include "utils/lsyscache.h"
 
 #include "libs/command/leases.h"
+#include "libs/command/members.h"
 #include "store/planner/planner.h"
 
 /* The database's collation is always deterministic. */
@@ -224,7 +225,7 @@ static Node *substitute_values(Node *node, void *relation)
 /*
  * A hint has the form "key >= coalesce(key, expression)", with any operator that includes equality.  It is true and cheap for every row.  The
  * view promises that "key >= expression" is true too, which becomes an index condition if the query gives values for the columns in it.  The
- * promise is not checked, so it counts only in the partition of leases.
+ * promise is not checked, so it counts only in our own partitions.
  */
 static RestrictInfo *restate_hint(PlannerInfo *root, RelOptInfo *relation, const RestrictInfo *condition)
 {
@@ -288,7 +289,7 @@ static void add_paths_of_kv(PlannerInfo *root, IndexOptInfo *index, List *restri
 	RestrictInfo *hint;
 	ListCell *cell;
 
-	if (scans_partition(relation, LEASES_PARTITION))
+	if (scans_partition(relation, LEASES_PARTITION) || scans_partition(relation, MEMBERS_PARTITION))
 		foreach (cell, relation->baserestrictinfo)
 			if ((hint = restate_hint(root, relation, lfirst(cell))) != NULL)
 			{

@@ -8,7 +8,9 @@
 #include "access/stratnum.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_opfamily.h"
+#include "catalog/pg_type.h"
 #include "executor/executor.h"
+#include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "nodes/supportnodes.h"
 #include "optimizer/clauses.h"
@@ -21,8 +23,9 @@
 #include "store/planner/planner.h"
 #include "store/planner/range_window.h"
 
-/* The value of a LIMIT or an OFFSET. */
+/* Besides the B-tree strategies, an expression can be the value of a LIMIT or an OFFSET, or the array in "key = ANY (array)". */
 #define USE_AS_ROW_COUNT 0
+#define USE_AS_LIST (-1)
 
 /* A description is a list of integers, which ends with the use of each expression. */
 enum
@@ -115,6 +118,19 @@ static int find_bound(const RelOptInfo *relation, const RestrictInfo *condition,
 	return 0;
 }
 
+/* Returns the array of a condition "key = ANY (array)", which IN is too, and otherwise NULL. */
+static Node *find_list(const RelOptInfo *relation, const RestrictInfo *condition)
+{
+	const ScalarArrayOpExpr *clause = (const ScalarArrayOpExpr *) condition->clause;
+
+	if (!IsA(clause, ScalarArrayOpExpr) || !clause->useOr ||
+		bytewise_strategy(clause->opno, clause->inputcollid) != BTEqualStrategyNumber ||
+		!is_key(relation, linitial(clause->args)) || contain_var_clause(lsecond(clause->args)) ||
+		contain_volatile_functions(lsecond(clause->args)))
+		return NULL;
+	return lsecond(clause->args);
+}
+
 /*
  * Returns the bounds that an index would get for LIKE, ~ or starts_with() with a constant pattern, as RestrictInfos.  Other support functions
  * may expect a real index in the request.
@@ -203,15 +219,18 @@ List *range_window_plan(PlannerInfo *root, const RelOptInfo *relation, const Lis
 		Node *value;
 		int strategy = find_bound(relation, lfirst(cell), &value);
 
+		/* A list counts as a filter, because other shards and the transaction's own writes go by the bounds alone. */
 		has_filter |= strategy == 0;
-		if (strategy == 0)
+		if (strategy == 0 && (value = find_list(relation, lfirst(cell))) == NULL)
 			continue;
-		description = lappend_int(description, strategy);
+		description = lappend_int(description, strategy != 0 ? strategy : USE_AS_LIST);
 		*expressions = lappend(*expressions, value);
 	}
-	if (has_filter || !limits_scan(root, relation))
+	if (has_filter || !(needs_one_row || limits_scan(root, relation)))
 		return description;
-	foreach (cell, list_make2(root->parse->limitCount, root->parse->limitOffset))
+	foreach (cell, needs_one_row ? list_make1(makeConst(INT8OID, -1, InvalidOid, sizeof(int64),
+														Int64GetDatum(1), false, FLOAT8PASSBYVAL))
+								 : list_make2(root->parse->limitCount, root->parse->limitOffset))
 		if (lfirst(cell) != NULL)
 		{
 			description = lappend_int(description, USE_AS_ROW_COUNT);
@@ -241,21 +260,25 @@ void range_window_begin(WindowState *state, const List *description, List *expre
 						   .needs_one_row = list_nth_int(description, DESCRIBES_ONE_ROW)};
 }
 
-static void narrow_window(RowWindow *window, int strategy, TextArgument value)
+/* Returns the bounds of the keys that satisfy "key operator value". */
+static KeyRange bounds_of_condition(int strategy, TextArgument value)
 {
 	KeyRange key = key_range_of_key("", 0, value.data, value.length);
-	TextArgument next = {key.end, key.end_length};
-	TextArgument start = strategy == BTGreaterStrategyNumber ? next : value;
-	TextArgument end = strategy == BTLessStrategyNumber ? value : next;
 
-	if (strategy >= BTEqualStrategyNumber &&
-		(window->start.data == NULL ||
-		 compare_bytes(start.data, start.length, window->start.data, window->start.length) > 0))
-		window->start = start;
-	if (strategy <= BTEqualStrategyNumber &&
-		(window->end.data == NULL ||
-		 compare_bytes(end.data, end.length, window->end.data, window->end.length) < 0))
-		window->end = end;
+	switch (strategy)
+	{
+		case BTLessStrategyNumber:
+			return (KeyRange){.end = key.start, .end_length = key.start_length};
+		case BTLessEqualStrategyNumber:
+			return (KeyRange){.end = key.end, .end_length = key.end_length};
+		case BTGreaterEqualStrategyNumber:
+			return (KeyRange){.start = key.start, .start_length = key.start_length};
+		case BTGreaterStrategyNumber:
+			return (KeyRange){.start = key.end, .start_length = key.end_length};
+		default:
+			Assert(strategy == BTEqualStrategyNumber);
+			return key;
+	}
 }
 
 RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
@@ -270,9 +293,12 @@ RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
 		bool is_null;
 		Datum value = ExecEvalExpr(lfirst(expression), context, &is_null);
 
-		if (lfirst_int(use) != USE_AS_ROW_COUNT)
-			narrow_window(&window, is_null ? BTLessStrategyNumber : lfirst_int(use),
-						  is_null ? (TextArgument){"", 0} : sql_text_of_datum(value));
+		if (lfirst_int(use) == USE_AS_LIST)
+			window.keys = is_null ? construct_empty_array(TEXTOID) : DatumGetArrayTypeP(value);
+		else if (lfirst_int(use) != USE_AS_ROW_COUNT)
+			window.bounds = key_range_intersect(
+				window.bounds, is_null ? (KeyRange){.end = ""}
+									   : bounds_of_condition(lfirst_int(use), sql_text_of_datum(value)));
 		else if (is_null || DatumGetUInt64(value) > PG_INT32_MAX)
 			is_limited = false;
 		else

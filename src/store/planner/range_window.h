@@ -21,7 +21,7 @@ extern List *range_window_plan(PlannerInfo *root, const RelOptInfo *relation, co
 
 typedef struct WindowState
 {
-	const List *uses;  /* of each expression: a B-tree strategy, or USE_AS_ROW_COUNT */
+	const List *uses;  /* of each expression: a B-tree strategy, USE_AS_ROW_COUNT or USE_AS_LIST */
 	List *expressions; /* ExprStates */
 	bool is_backward;
 	bool is_final;
