@@ -24,13 +24,11 @@ typedef struct Arena
 {
 	LWLock *lock;
 	uint32 n_pages; /* constant */
-	uint32 cursor;  /* behind the pages taken last */
 	uint32 n_taken;
+	FreePageManager free_pages;
 } Arena;
 
 static Arena *arena;
-static uint8 *map; /* a page each: 1 taken */
-static uint8 *pages;
 
 /* ---------------------------------------------------------------- layout */
 
@@ -42,25 +40,27 @@ static uint32 n_pages_wanted(void)
 	return (uint32) ((bytes + ARENA_PAGE_BYTES - 1) / ARENA_PAGE_BYTES);
 }
 
+/* The first page holds the struct, because the manager can only refer to what lies behind its base. */
+StaticAssertDecl(sizeof(Arena) <= ARENA_PAGE_BYTES, "the arena's state must fit in a page");
+
 Size arena_shmem_size(void)
 {
-	Size size = add_size(MAXALIGN(sizeof(Arena)), MAXALIGN(n_pages_wanted()));
+	return mul_size(1 + n_pages_wanted(), ARENA_PAGE_BYTES);
+}
 
-	return add_size(size, mul_size(n_pages_wanted(), ARENA_PAGE_BYTES));
+static void free_all_pages(void)
+{
+	FreePageManagerInitialize(&arena->free_pages, (char *) arena);
+	FreePageManagerPut(&arena->free_pages, 1, arena->n_pages);
 }
 
 void arena_attach(void *memory, LWLock *lock, bool is_new)
 {
 	arena = memory;
-	map = (uint8 *) memory + MAXALIGN(sizeof(Arena));
-	pages = map + MAXALIGN(n_pages_wanted());
 	if (!is_new)
 		return;
-	arena->lock = lock;
-	arena->n_pages = n_pages_wanted();
-	arena->cursor = 0;
-	arena->n_taken = 0;
-	memset(map, 0, arena->n_pages);
+	*arena = (Arena){.lock = lock, .n_pages = n_pages_wanted()};
+	free_all_pages();
 }
 
 uint64 arena_bytes(void)
@@ -70,46 +70,23 @@ uint64 arena_bytes(void)
 
 uint8 *arena_page(uint32 page)
 {
-	return pages + (Size) page * ARENA_PAGE_BYTES;
+	return (uint8 *) arena + (Size) page * ARENA_PAGE_BYTES;
 }
 
 /* ---------------------------------------------------------------- pages */
 
-/* First fit of n pages in [from, to), or UINT32_MAX. */
-static uint32 find_pages(uint32 from, uint32 to, uint32 n)
-{
-	uint32 run = 0;
-
-	for (uint32 page = from; page < to; page++)
-	{
-		run = map[page] ? 0 : run + 1;
-		if (run == n)
-			return page + 1 - n;
-	}
-	return UINT32_MAX;
-}
-
-/* Behind the last ones taken, if they fit there. */
-static bool mark_pages(uint32 n, uint32 *first)
-{
-	*first = find_pages(arena->cursor, arena->n_pages, n);
-	if (*first == UINT32_MAX)
-		*first = find_pages(0, arena->n_pages, n);
-	if (*first == UINT32_MAX)
-		return false;
-	memset(map + *first, 1, n);
-	arena->n_taken += n;
-	arena->cursor = *first + n < arena->n_pages ? *first + n : 0;
-	return true;
-}
-
 static bool try_take(uint32 n, uint32 *first)
 {
+	Size page = 0;
 	bool taken;
 
 	LWLockAcquire(arena->lock, LW_EXCLUSIVE);
-	taken = arena->n_taken < UNDER_WAY_BYTES / ARENA_PAGE_BYTES && mark_pages(n, first);
+	taken = arena->n_taken < UNDER_WAY_BYTES / ARENA_PAGE_BYTES &&
+			FreePageManagerGet(&arena->free_pages, n, &page);
+	if (taken)
+		arena->n_taken += n;
 	LWLockRelease(arena->lock);
+	*first = (uint32) page;
 	return taken;
 }
 
@@ -128,8 +105,12 @@ bool arena_take(uint32 n, uint32 *first)
 void arena_give_back(uint32 first, uint32 n)
 {
 	LWLockAcquire(arena->lock, LW_EXCLUSIVE);
-	memset(map + first, 0, n);
 	arena->n_taken -= n;
+	/* The manager keeps some free pages for itself, which must not split an empty arena. */
+	if (arena->n_taken == 0)
+		free_all_pages();
+	else
+		FreePageManagerPut(&arena->free_pages, first, n);
 	LWLockRelease(arena->lock);
 	shmem_wake_proc(waiters_first(FULL_ARENA));
 }

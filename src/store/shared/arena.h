@@ -10,8 +10,9 @@
 #include "postgres.h"
 
 #include "storage/lwlock.h"
+#include "utils/freepage.h"
 
-#define ARENA_PAGE_BYTES 8192
+#define ARENA_PAGE_BYTES FPM_PAGE_SIZE
 
 extern Size arena_shmem_size(void);
 /* In the memory that was asked for; is_new: it has to be set up. */
