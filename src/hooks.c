@@ -141,27 +141,26 @@ static bool on_relation_stats(PlannerInfo *root, RangeTblEntry *entry, AttrNumbe
 
 /* ---------------------------------------------------------------- executor */
 
-static void start_executor(QueryDesc *query, int flags)
+/* Partition pruning can call functions while a plan starts, and their queries start other plans. */
+static pg_noinline void start_executor(QueryDesc *query, int flags)
 {
-	physical_before_executor(query->plannedstmt, flags);
-	if (query->plannedstmt->resultRelations != NIL && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
-		local_effects_note_statement(true);
-	next_executor_start(query, flags);
-}
+	bool was_parallel = session_starts_parallel_plan;
+	QueryRun run = {.query = query, .outer = query_run};
 
-/* Partition pruning can run other queries while a plan starts, so the flag is restored afterwards instead of being cleared. */
-static pg_noinline void start_parallel_plan(QueryDesc *query, int flags)
-{
-	bool is_nested = session_starts_parallel_plan;
-
-	session_starts_parallel_plan = true;
+	session_starts_parallel_plan |=
+		query->plannedstmt->parallelModeNeeded && !(flags & EXEC_FLAG_EXPLAIN_ONLY);
 	PG_TRY();
 	{
-		start_executor(query, flags);
+		physical_before_executor(query->plannedstmt, flags);
+		if (query->plannedstmt->resultRelations != NIL && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
+			local_effects_note_statement(true);
+		query_run = &run;
+		next_executor_start(query, flags);
 	}
 	PG_FINALLY();
 	{
-		session_starts_parallel_plan = is_nested;
+		query_run = run.outer;
+		session_starts_parallel_plan = was_parallel;
 	}
 	PG_END_TRY();
 }
@@ -183,10 +182,7 @@ static void on_executor_start(QueryDesc *query, int flags)
 	}
 	if ((flags = plain_reads_start(query, flags)) & EXEC_FLAG_OWN_SNAPSHOT)
 		PushActiveSnapshot(query->snapshot);
-	if (query->plannedstmt->parallelModeNeeded && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
-		start_parallel_plan(query, flags);
-	else
-		start_executor(query, flags);
+	start_executor(query, flags);
 	if (flags & EXEC_FLAG_OWN_SNAPSHOT)
 		PopActiveSnapshot();
 }

@@ -113,7 +113,7 @@ extern bool client_try_await_applied(uint64 slot, uint64 deadline);
 /* R7: a call of the executor, whose gets share a read index. */
 typedef struct QueryRun
 {
-	MemoryContext memory; /* of its plan's expressions */
+	MemoryContext memory; /* of its plan's expressions; NULL while the plan starts */
 	uint64 read_index;    /* 0 until there is one */
 	uint64 commands;      /* client_commands_applied() at that time */
 	QueryDesc *query;

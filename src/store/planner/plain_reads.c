@@ -29,11 +29,20 @@
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
+/* Two snapshots that agree in these show the same transactions, because below a given xmax they can only end. */
+typedef struct SnapshotAge
+{
+	TransactionId xmax;
+	uint32 running;
+	int32 running_subtransactions;
+} SnapshotAge;
+
 /* Reset at the end of each transaction.  Only one with a fixed snapshot needs it. */
 static struct
 {
 	bool has_used_snapshot;
 	bool has_waited;
+	SnapshotAge outdated; /* of the snapshot before it was advanced; otherwise xmax is invalid */
 } transaction;
 
 /* The snapshot with which the STABLE functions of one query read keys.  It lives in that query's memory, and that query's older one holds back VACUUM. */
@@ -142,11 +151,29 @@ static void advance(Snapshot snapshot, const SnapshotData *latest)
 	snapshot->xmax = latest->xmax;
 }
 
+static SnapshotAge age_of(const SnapshotData *snapshot)
+{
+	return (SnapshotAge){snapshot->xmax, snapshot->xcnt, snapshot->subxcnt};
+}
+
+static bool has_age(const SnapshotData *snapshot, SnapshotAge age)
+{
+	return snapshot->xmax == age.xmax && snapshot->xcnt == age.running &&
+		   snapshot->subxcnt == age.running_subtransactions;
+}
+
+/* Each statement and function that was running when the transaction's snapshot advanced has a copy of the old one. */
+static void update_copy(Snapshot snapshot)
+{
+	if (TransactionIdIsValid(transaction.outdated.xmax) && has_age(snapshot, transaction.outdated))
+		advance(snapshot, GetTransactionSnapshot());
+}
+
 /*
  * A fixed snapshot can advance only as long as nothing has been read with it.  Later, the wait merely keeps a node without a majority from
  * answering.  A serializable transaction registers again, or PostgreSQL would judge its conflicts by the time of the old snapshot.
  */
-static void prepare_fixed_snapshot(Snapshot of_statement)
+static void prepare_fixed_snapshot(void)
 {
 	Snapshot latest;
 
@@ -159,8 +186,10 @@ static void prepare_fixed_snapshot(Snapshot of_statement)
 	if (IsolationIsSerializable())
 		ReleasePredicateLocks(false, false);
 	latest = take_snapshot(IsolationIsSerializable());
+	if (has_age(latest, age_of(GetTransactionSnapshot())))
+		return;
+	transaction.outdated = age_of(GetTransactionSnapshot());
 	advance(GetTransactionSnapshot(), latest);
-	advance(of_statement, latest);
 }
 
 /* Returns the outermost running query that shares the snapshot, as the caller of a STABLE function does, or else NULL. */
@@ -169,7 +198,8 @@ static QueryRun *find_caller(Snapshot snapshot)
 	QueryRun *caller = NULL;
 
 	for (QueryRun *run = query_run; run != NULL && run->query->snapshot == snapshot; run = run->outer)
-		caller = run;
+		if (run->query->estate != NULL) /* another extension's hook can run a query before that */
+			caller = run;
 	return caller;
 }
 
@@ -181,6 +211,7 @@ static void forget_function_snapshot(void *kept)
 /* A STABLE function must give one answer throughout a query, or a policy that calls it would show the rows of several states. */
 static Snapshot function_snapshot(const QueryRun *caller)
 {
+	MemoryContext memory = caller->query->estate->es_query_cxt;
 	FunctionSnapshot *kept;
 	Snapshot latest;
 	dlist_iter iter;
@@ -192,13 +223,13 @@ static Snapshot function_snapshot(const QueryRun *caller)
 			return &kept->snapshot;
 	}
 	latest = take_snapshot(false);
-	kept = MemoryContextAlloc(caller->memory, sizeof(*kept));
+	kept = MemoryContextAlloc(memory, sizeof(*kept));
 	*kept = (FunctionSnapshot){.caller = caller->query,
 							   .snapshot = *latest,
 							   .on_reset = {.func = forget_function_snapshot, .arg = kept}};
-	kept->snapshot.xip = copy_xids(caller->memory, latest->xip, latest->xcnt);
-	kept->snapshot.subxip = copy_xids(caller->memory, latest->subxip, (Size) latest->subxcnt);
-	MemoryContextRegisterResetCallback(caller->memory, &kept->on_reset);
+	kept->snapshot.xip = copy_xids(memory, latest->xip, latest->xcnt);
+	kept->snapshot.subxip = copy_xids(memory, latest->subxip, (Size) latest->subxcnt);
+	MemoryContextRegisterResetCallback(memory, &kept->on_reset);
 	dlist_push_head(&function_snapshots, &kept->node);
 	return &kept->snapshot;
 }
@@ -233,10 +264,11 @@ int plain_reads_start(QueryDesc *query, int flags)
 		query->dest->mydest != DestTupleQueue && must_wait())
 	{
 		if (IsolationUsesXactSnapshot())
-			prepare_fixed_snapshot(query->snapshot);
+			prepare_fixed_snapshot();
 		else if (replace_snapshot(query))
 			flags |= EXEC_FLAG_OWN_SNAPSHOT;
 	}
+	update_copy(query->snapshot);
 	transaction.has_used_snapshot |= !(flags & EXEC_FLAG_EXPLAIN_ONLY);
 	return flags;
 }
@@ -260,7 +292,10 @@ void plain_reads_before_utility(const Node *command)
 		check_enable_rls(table, InvalidOid, true) == RLS_ENABLED)
 		return;
 	if (IsolationUsesXactSnapshot())
-		prepare_fixed_snapshot(GetActiveSnapshot());
+	{
+		prepare_fixed_snapshot();
+		update_copy(GetActiveSnapshot());
+	}
 	else
 	{
 		wait_for_keys();

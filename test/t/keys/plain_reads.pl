@@ -24,6 +24,10 @@ CREATE FUNCTION stable_sql(int) RETURNS text STABLE PARALLEL SAFE LANGUAGE sql A
 CREATE FUNCTION stable_plpgsql(int) RETURNS text STABLE LANGUAGE plpgsql AS \$\$BEGIN RETURN ($query); END\$\$;
 CREATE FUNCTION volatile_plpgsql() RETURNS text LANGUAGE plpgsql AS \$\$BEGIN RETURN ($query); END\$\$;
 CREATE FUNCTION flag_name() RETURNS text STABLE LANGUAGE sql AS \$\$SELECT 'flag' FROM numbers LIMIT 1\$\$;
+CREATE TABLE by_flag (value text) PARTITION BY LIST (value);
+CREATE TABLE when_old PARTITION OF by_flag FOR VALUES IN ('old');
+CREATE TABLE when_other PARTITION OF by_flag DEFAULT;
+INSERT INTO by_flag VALUES ('old'), ('new');
 CREATE ROLE app IN ROLE paxoskv_reader
 SQL
 
@@ -64,9 +68,14 @@ subtest 'a node that lags' => sub {
 		'SERIALIZABLE' => [ 'BEGIN ISOLATION LEVEL SERIALIZABLE; SAVEPOINT s', $query, $query ],
 		'a plan whose estimate runs a query' => [ 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'SELECT value FROM paxoskv.data WHERE key = flag_name()' ],
 		'a query after EXPLAIN, as postgres_fdw sends it' => [ "BEGIN ISOLATION LEVEL REPEATABLE READ; EXPLAIN $query", $query ],
+		'a statement whose argument has read the keys' =>
+		  [ "PREPARE p (text) AS $query AND \$1 > ''; BEGIN ISOLATION LEVEL REPEATABLE READ", 'EXECUTE p (volatile_plpgsql())' ],
+		'the rest of an expression that has read the keys' => [ 'BEGIN ISOLATION LEVEL REPEATABLE READ',
+			q{DO $$DECLARE v text := left(volatile_plpgsql(), 0) || stable_plpgsql(1); BEGIN PERFORM set_config('my.v', v, true); END$$}, 'SHOW my.v' ],
 		'SERIALIZABLE by default' => [ 'SET default_transaction_isolation = serializable', $query ]);
 	my %session = map { $_ => session($cases{$_}[0]) } keys %cases;
 	my $exporter = session('BEGIN ISOLATION LEVEL REPEATABLE READ');
+	my $pruned = session(q{BEGIN; DECLARE c CURSOR FOR SELECT value FROM by_flag WHERE value = stable_plpgsql(1)});
 	my $snapshot = $exporter->ask('SELECT pg_export_snapshot()')->{value};
 	my $importer = session("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '$snapshot'");
 
@@ -90,6 +99,7 @@ subtest 'a node that lags' => sub {
 		is(result(defined $cases{$name}[2] ? $session{$name}->ask($cases{$name}[2]) : $answer), 'new', "$name sees the acknowledged write");
 	}
 
+	is(result($pruned->ask('FETCH ALL c')), 'old', 'a STABLE function gives one answer when partitions are pruned and when rows are filtered');
 	is(result($exporter->ask($query)), 'old', 'a fixed snapshot that has been used does not advance');
 	is(result($importer->ask($query)), 'old', '... nor does an imported one');
 	$cluster->put($reader, 'flag', 'newer');
