@@ -192,11 +192,16 @@ SELECT paxos_txn(:read_ann);
 SELECT paxos_txn(:read_leased);
 SELECT call, try(format(call, :lease)) FROM unnest(ARRAY[
 	$$paxos_keep_alive(%s)$$,
-	$$SELECT count(*) FROM paxos_keep_alive_many('{%s}')$$,
 	$$paxos_lease_put(%s, 'bob/2', 'x')$$,
 	$$paxos_txn('[]', '[{"op": "put", "key": "bob/2", "value": "x", "lease": %s}]', '[]')$$,
 	$$paxos_end_lease(%s)$$,
 	$$paxos_txn('[{"lease": %s}]', '[]', '[]') -> 'succeeded'$$]) AS call;
+-- It does not keep the role's own leases from being renewed in the same call.
+SELECT paxos_lease('1 h') AS own \gset
+\set VERBOSITY sqlstate
+SELECT lease = :own AS is_own, remaining > '0' AS renewed FROM paxos_keep_alive_many(ARRAY[:lease, :own]);
+\set VERBOSITY terse
+SELECT paxos_end_lease(:own);
 SET ROLE regress_ann;
 SELECT paxos_keep_alive(:lease) > '0' AS renewed, paxos_end_lease(:lease);
 

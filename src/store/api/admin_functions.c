@@ -42,8 +42,8 @@ static const char *const ordinary_functions[] = {
 	"paxos_execute", "owns", "read_definitions", "paxos_shard_addresses",
 	/* leases and locks */
 	"paxos_lease", "paxos_lease_put", "paxos_keep_alive", "paxos_keep_alive_many", "paxos_end_lease",
-	"lease_of", "paxos_lock", "paxos_try_lock", "paxos_unlock", "paxos_lease_lock", "paxos_lease_try_lock",
-	"paxos_lease_unlock",
+	"lease_of", "lease_key", "paxos_lock", "paxos_try_lock", "paxos_unlock", "paxos_lease_lock",
+	"paxos_lease_try_lock", "paxos_lease_unlock",
 	/* monitoring */
 	"paxos_status", "paxos_health", "read_successors", "read_pins", "read_nodes", "read_member",
 	"read_changes", "read_configuration", "read_snapshot_progress", "read_snapshot_remaining", "read_zones",

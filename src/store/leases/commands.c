@@ -11,6 +11,7 @@
 #include "base/state_hash.h"
 #include "store/catalog/caller.h"
 #include "store/catalog/kv_lookup.h"
+#include "store/catalog/predefined_roles.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
 #include "store/client/errors.h"
@@ -420,13 +421,13 @@ static void begin_keys(KvScan *walk, const char *lease)
 
 static bool may_write_lock(TextArgument name)
 {
-	return name.length == 0 ||
+	return name.length == 0 || !privileges_are_limited(PRIVILEGE_WRITE) ||
 		   privileges_allow_key(PRIVILEGE_WRITE, (TextArgument){LOCKS_PARTITION, strlen(LOCKS_PARTITION)},
 								name);
 }
 
 /* The lease may have been closed since it was looked up, and the row that says so is nobody's key. */
-static bool may_write_attached_keys(const Lease *lease)
+static bool may_write_attached_keys(const Lease *lease, bool may_write_any)
 {
 	TextArgument partition;
 	TextArgument key;
@@ -440,7 +441,7 @@ static bool may_write_attached_keys(const Lease *lease)
 		may_write = !parse_attachment(&row, &partition, &key) ||
 					(is_leases_partition(partition.data, partition.length)
 						 ? may_write_lock(lock_of_attachment(partition, key))
-						 : privileges_allow_key(PRIVILEGE_WRITE, partition, key)) ||
+						 : may_write_any && privileges_allow_key(PRIVILEGE_WRITE, partition, key)) ||
 					!read_attachment(&row, &partition, &key);
 	kv_scan_end(&walk);
 	PopActiveSnapshot();
@@ -458,26 +459,43 @@ static bool may_use_lock(const Lease *lease)
 	return may_write_lock((TextArgument){lease->terms.lock, lease->terms.lock_length}) || is_own_lock(lease);
 }
 
-/* The message names neither the lock nor the keys, which the user may not be allowed to see. */
-void lease_check_privileges(const Lease *lease)
+bool lease_is_permitted(const Lease *lease)
 {
-	if (privileges_are_limited(PRIVILEGE_WRITE) && !(may_use_lock(lease) && may_write_attached_keys(lease)))
-		ereport(
-			ERROR,
+	return !privileges_are_limited(PRIVILEGE_WRITE) ||
+		   (may_use_lock(lease) && may_write_attached_keys(lease, true));
+}
+
+/* The message names neither the lock nor the keys, which the user may not be allowed to see. */
+void lease_report_denial(const Lease *lease, int level)
+{
+	ereport(level,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 			 errmsg("permission denied for lease %llu", (unsigned long long) lease->number),
 			 errdetail("Role \"%s\" does not have the write privilege on its lock, or on all keys that are "
-					   "attached to it. Nothing was written.",
-					   caller_name()),
+					   "attached to it. %s",
+					   caller_name(), level >= ERROR ? "Nothing was written." : "It was not renewed."),
 			 errhint("Create a lease of your own with paxos_lease().")));
 }
 
-/* A connection can always release its own lock.  The keys that this deletes would also go if it disconnected or let the lock expire. */
+void lease_check_privileges(const Lease *lease)
+{
+	if (!lease_is_permitted(lease))
+		lease_report_denial(lease, ERROR);
+}
+
+/*
+ * A connection can always release its own lock.  The keys that this deletes would also go if it disconnected or let the lock expire.
+ * paxoskv_locker may call paxos_end_lease() for the sake of locks, which must not let it delete keys.
+ */
 void lease_change_authorize_end(LeaseChange *change, const Lease *lease)
 {
 	change->is_exempt = is_own_lock(lease);
-	if (!change->is_exempt)
-		lease_check_privileges(lease);
+	if (change->is_exempt)
+		return;
+	lease_check_privileges(lease);
+	if (caller_has_role(LOCKER_ROLE) && !caller_has_role(WRITER_ROLE) &&
+		!may_write_attached_keys(lease, false))
+		lease_report_denial(lease, ERROR);
 }
 
 void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renewed)

@@ -50,7 +50,10 @@ extern uint64 lease_count(void);
 /* Finds the lease that a key is attached to.  This scans the index entries of the keys of the leases that are older than the key, newest first. */
 extern bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease);
 
-/* V2: raises 42501 unless the user may write the lease's lock and all its keys, which is needed to use, renew or end it. */
+/* V2: whether the user may write the lease's lock and all its keys, which is needed to use, renew or end it. */
+extern bool lease_is_permitted(const Lease *lease);
+extern void lease_report_denial(const Lease *lease, int level);
+/* Raises 42501 unless the lease is permitted. */
 extern void lease_check_privileges(const Lease *lease);
 
 /* A command in the making; palloc'd. */

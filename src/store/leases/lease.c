@@ -229,9 +229,14 @@ static void renew_free(Lease *leases, uint32 n, List **held)
 	lease_look_up_many(leases, n);
 	for (uint32 i = 0; i < n; i++)
 	{
+		/* An error would let all the other leases expire. */
+		if (leases[i].revision != 0 && !lease_is_permitted(&leases[i]))
+		{
+			lease_report_denial(&leases[i], WARNING);
+			leases[i].revision = 0;
+		}
 		if (leases[i].revision == 0)
 			continue;
-		lease_check_privileges(&leases[i]);
 		lease_change_require(lease_change_renew(&change, &leases[i]), PRECONDITION_CREATE_REVISION,
 							 leases[i].number);
 	}
