@@ -48,6 +48,12 @@ append_to_file($base =~ s{(\d{10,})([^/]*)$}{'0' x (length($1) - 1) . "1$2"}er, 
 $report = prove($archive);
 like($report, qr/^0 .*keys \(100\).*not compared: the archived log/s, 'an archive');
 like($report, qr/not checked: older base backups \(1\)/, '... of which the older files are not read');
+
+archived(q{SELECT paxos_put('key1', 'replayed'), paxos_lease_put(paxos_lease('1 h'), 'key10', 'leased')});
+my $last_good = $cluster->query(1, 'SELECT paxos_sync()');
+archived(q{SELECT paxos_delete('key10'), paxos_put('key1', 'mistake'), paxos_put('key11', 'mistake')});
+like(join(' ', $ctl->run('restore', $archive, '--to-revision', $last_good, '--prefix', 'key1')), qr/^0 /, 'some keys are restored from it');
+is($cluster->query(1, q{SELECT key, value FROM paxos_prefix('key1')}), 'key1|replayed', '... as its log left them, not as its base backup has them');
 $archiver->{handle}->signal('INT');
 PaxosKV::Ctl::finish($archiver);
 

@@ -17,6 +17,12 @@ sub restore { return join ' ', $ctl->run('restore', $file, @_); }
 
 $cluster->query(1, q{SELECT paxos_put(k, 'old') FROM unnest(ARRAY['a/1', 'a/2', 'a/3', 'b/1']) AS k});
 $cluster->query(1, q{SELECT paxos_put('lasting', 1, 'codes'), paxos_put('expiring', 1, partition => 'codes', ttl => '400 days')});
+$cluster->query(1, q{SELECT paxos_put_bytea('binary', '\x00ff', 'odd'), paxos_put('text', E'\\\\.\t\n\u00e9', 'odd'), paxos_put('empty', '', 'odd')});
+$cluster->query(1, q{SELECT paxos_lease_put(paxos_lease('1 h'), k, 'leased', 'odd') FROM unnest(ARRAY['leased', 'detached']) AS k});
+$cluster->query(1, q{SELECT paxos_put('detached', 'plain', 'odd')});
+my $odd = q{SELECT string_agg(key || '=' || encode(convert_to(value, 'UTF8'), 'hex'), ' ') FROM paxos_prefix('', partition => 'odd')};
+my $unleased = $cluster->query(1, "$odd WHERE key <> 'leased'");
+my $written = $cluster->query(1, q{SELECT revision, extract(epoch FROM written_at) FROM paxoskv.kv WHERE key = 'b/1'});
 is(($ctl->run('backup', $file))[0], 0, 'a backup');
 
 $cluster->query(
@@ -34,6 +40,18 @@ is($cluster->query(1, q{SELECT paxos_ttl('lasting', 'codes') IS NULL,
 	paxos_ttl('expiring', 'codes') BETWEEN '399 days' AND '401 days'}), 't|t', '... are restored as such');
 is($cluster->query(1, q{SELECT count(DISTINCT revision) FROM paxos_prefix('', partition => 'codes')}), 1, '... in one batch');
 
+$cluster->query(1, "SELECT paxos_clear('odd')");
+append_to_file("$file.cut", substr(slurp_file($file), 0, -2));
+like(join(' ', $ctl->run('restore', "$file.cut", '--partition', 'odd')), qr/^2 .*truncated/s, 'a backup that is damaged after the selected keys');
+is($cluster->query(1, $odd), '', '... changes nothing');
+{
+	# No temporary server can have its socket in this directory.
+	local $ENV{TMPDIR} = "$ENV{TMPDIR}/a,b";
+	mkdir $ENV{TMPDIR};
+	like(restore('--partition', 'odd'), qr/^0 .*4 to insert/s, 'without a log to replay, no server is started');
+}
+is($cluster->query(1, $odd), $unleased, '... and all values come back, except for those that were leased');
+
 like(restore('--prefix', 'b/', '--dry-run', '-At'), qr{^0 update\|.*b/1}, '--dry-run lists the changes');
 is($cluster->get(1, 'b/1'), 'new', '... and makes none');
 
@@ -42,6 +60,7 @@ $plain->init;
 $plain->start;
 like(restore('--partition', 'default', '--into', $plain->connstr('postgres')), qr/^0 /, 'a partition into an ordinary database');
 is($plain->safe_psql('postgres', q{SELECT count(*) FROM restored_keys WHERE value = 'old'}), 4, '... becomes a table');
+is($plain->safe_psql('postgres', q{SELECT revision, extract(epoch FROM written_at) FROM restored_keys WHERE key = 'b/1'}), $written, '... with the revisions and times of the backup');
 
 $plain->safe_psql('postgres', 'TRUNCATE restored_keys');
 restore('--prefix', 'a/', '--into', $plain->connstr('postgres'));

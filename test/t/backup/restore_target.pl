@@ -17,7 +17,7 @@ my $old = PaxosKV::Cluster->new(nodes => 1, @icu);
 my $keys = q{SELECT string_agg(key, ' ') FROM paxos_prefix('')};
 $old->put(1, $_, 'x') for qw(a Z);
 like(ctl($old, 'backup', $file), qr/^0 /, 'a backup of a database with an ICU collation');
-like(ctl($old, 'restore', $file, '--prefix', 'k'), qr/^0 /, '... is restored into a temporary server');
+like(ctl($old, 'backup', '--verify', '--restore', $file), qr/^0 /, '... is restored into a temporary server');
 my $expected = $old->query(1, $keys);
 
 # The database's own files count as room, so this has to be larger than an empty database.

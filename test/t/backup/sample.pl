@@ -15,6 +15,7 @@ my $ctl = PaxosKV::Ctl->new($cluster);
 
 like(join(' ', $ctl->run('backup', '--verify', $sample)), qr/^1 .*has tables.*paxoskv-convert/s, '--verify asks for the conversion');
 like(join(' ', $ctl->run('restore', $sample)), qr/^2 .*has tables.*paxoskv-convert/s, '... and so does a restore');
+like(join(' ', $ctl->run('restore', $sample, '--prefix', 'a')), qr/^2 .*has tables.*paxoskv-convert/s, '... even of some keys');
 is($cluster->get(1, 'apple'), '', '... and the cluster stays open and empty');
 
 done_testing();

@@ -76,7 +76,8 @@ static void on_chunk(void *context, const PGresult *row)
 		problem = contents_add(download->contents, &chunk, payload);
 	if (problem != NULL)
 		backup_reject(problem);
-	download->failed = problem != NULL || !writer_add(download->writer, bytes, length);
+	download->failed =
+		problem != NULL || (download->writer != NULL && !writer_add(download->writer, bytes, length));
 	download->bytes += length;
 	if (download->failed)
 		cancel_silently();

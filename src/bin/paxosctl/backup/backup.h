@@ -12,7 +12,7 @@
 /* In the select list, the function's rows are streamed.  In FROM, they would be spooled to disk first. */
 #define BACKUP_QUERY "SELECT @paxos_backup($1, $2::boolean) WHERE " NO_TRANSACTION_TIMEOUT
 
-/* Copies a backup into the writer, verifying it on the way.  Returns false if it has reported an error. */
+/* Verifies a backup as it arrives, and copies it into the writer unless that is NULL.  Returns false if it has reported an error. */
 bool backup_download(struct connection *connection, const struct arguments *arguments,
 					 struct file_writer *writer, struct contents *contents);
 

@@ -20,9 +20,6 @@
 #define HASH_BYTES 16
 #define SHARD_NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"
 
-/* PostgreSQL counts time from 2000-01-01, and the state hash from 1970-01-01. */
-#define POSTGRES_EPOCH_US UINT64_C(946684800000000)
-
 /* ---------------------------------------------------------------- fields of a payload */
 
 /* Reading beyond the end sets "failed", and returns zeros. */
@@ -104,8 +101,13 @@ static void note_shard_row(struct contents *contents, const struct hashed_row *r
 	if (!equals(row->partition, row->partition_length, MEMBERS_PARTITION))
 		return;
 	contents->is_shard |= equals(row->key, row->key_length, SHARD_SELF);
-	if (equals(row->key, row->key_length, SHARD_HOLD_PREPARES) && row->value != NULL &&
-		contents->hold == NULL)
+	if (row->value == NULL)
+		return;
+	if (equals(row->key, row->key_length, SHARD_SELF) && contents->self_row == NULL)
+		contents->self_row = copy_bytes(row->value, row->value_length);
+	if (equals(row->key, row->key_length, SHARD_OWN) && contents->own_row == NULL)
+		contents->own_row = copy_bytes(row->value, row->value_length);
+	if (equals(row->key, row->key_length, SHARD_HOLD_PREPARES) && contents->hold == NULL)
 		contents->hold = format_text("%" PRIu64 " %.*s", row->revision, (int) row->value_length, row->value);
 }
 
@@ -130,6 +132,8 @@ static struct state_hash take_key(struct contents *contents, struct cursor *curs
 	row.expiry_length = length - HASH_BYTES;
 	contents->users_keys += !is_reserved_partition(row.partition, row.partition_length);
 	note_shard_row(contents, &row);
+	if (contents->visitor.visit != NULL)
+		contents->visitor.visit(contents->visitor.context, contents->visitor.shard, &row);
 	return state_hash_row(&row);
 }
 
@@ -309,7 +313,9 @@ static const char *list_shards(struct contents *store)
 			contents_find_shard(store, name) != NULL)
 			return "Its manifest has an invalid or duplicate shard name.";
 		store->shards = resize(store->shards, (size_t) (store->n_shards + 1) * sizeof *store->shards);
-		store->shards[store->n_shards++] = (struct contents){.shard_name = name};
+		store->shards[store->n_shards] = (struct contents){.shard_name = name, .visitor = store->visitor};
+		store->shards[store->n_shards].visitor.shard = store->n_shards;
+		store->n_shards++;
 	}
 	return store->n_shards > 0 ? NULL : "Its manifest lists no shards.";
 }
@@ -390,6 +396,8 @@ void contents_free(struct contents *contents)
 	for (int i = 0; i < contents->n_shards; i++)
 		contents_free(&contents->shards[i]);
 	free(contents->shards);
+	free(contents->self_row);
+	free(contents->own_row);
 	free(contents->hold);
 	texts_free(&contents->manifest);
 	*contents = (struct contents){0};

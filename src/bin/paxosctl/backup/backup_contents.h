@@ -9,9 +9,18 @@
 #include "backup_file.h"
 #include "memory.h"
 
+/* Gets each row of paxoskv.kv as it is read, and so before the backup is known to be correct. */
+struct key_visitor
+{
+	void (*visit)(void *context, int shard, const struct hashed_row *row);
+	void *context;
+	int shard; /* the index in "shards", or 0 */
+};
+
 /* Zero-initialize it.  The backup of a sharded store has only a manifest of its own; the data is in "shards". */
 struct contents
 {
+	struct key_visitor visitor; /* optional; set by the caller */
 	uint64_t chunks;
 	char cluster_id[CLUSTER_ID_DIGITS + 1]; /* set by contents_verify() */
 	bool is_complete;
@@ -26,6 +35,8 @@ struct contents
 	int n_shards;
 	const char *shard_name; /* in an element of "shards"; otherwise NULL */
 	bool is_shard;          /* its cluster was a shard, whether or not the backup has the others */
+	char *self_row;         /* the values of SHARD_SELF and SHARD_OWN, or NULL */
+	char *own_row;
 	char *hold; /* the revision and value of SHARD_HOLD_PREPARES, which identify this backup; or NULL */
 };
 
@@ -61,5 +72,8 @@ void contents_free(struct contents *contents);
 
 /* Whether paxoskv keeps its own keys there. */
 bool is_reserved_partition(const char *name, size_t length);
+
+/* PostgreSQL counts time from 2000-01-01, and the state hash from 1970-01-01. */
+#define POSTGRES_EPOCH_US UINT64_C(946684800000000)
 
 #endif /* BACKUP_CONTENTS_H */

@@ -1,11 +1,9 @@
 /*
  * key_batches.c - checks keys against the store's limits, groups them, and sends each group to paxos_txn() with a request ID.
  */
-#include <errno.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "libs/command/command.h"
 #include "libs/command/policy.h"
@@ -35,22 +33,12 @@ bool reject_key(const char *key, const char *problem)
 	return false;
 }
 
-static bool file_failed(void)
-{
-	complain("could not use a temporary file in \"%s\": %s\n"
-			 "HINT:  Set TMPDIR to a writable directory with room for all keys.",
-			 temporary_directory(), strerror(errno));
-	return false;
-}
-
 bool batches_begin(struct key_batches *batches, struct connection *connection, int64_t timeout_ms)
 {
 	static const struct statement limit = {
 		.query = {"SELECT pg_catalog.pg_size_bytes(pg_catalog.current_setting('paxoskv.max_command_size'))"},
 		.keeps_interrupt = true};
 	PGresult *row = ask(connection, &limit, timeout_ms, NULL);
-	char *path;
-	int fd;
 
 	if (row == NULL)
 		return false;
@@ -58,11 +46,7 @@ bool batches_begin(struct key_batches *batches, struct connection *connection, i
 									.timeout_ms = timeout_ms,
 									.max_bytes = strtoul(PQgetvalue(row, 0, 0), NULL, 10) - COMMAND_OVERHEAD};
 	PQclear(row);
-	path = format_text("%s/paxosctl.XXXXXX", temporary_directory());
-	if ((fd = mkstemp(path)) >= 0 && unlink(path) == 0)
-		batches->file = fdopen(fd, "w+");
-	free(path);
-	return batches->file != NULL || file_failed();
+	return (batches->file = temporary_file_open()) != NULL;
 }
 
 static void end_batch(struct key_batches *batches)
@@ -114,7 +98,7 @@ bool batches_add(struct key_batches *batches, const struct key_write *write)
 	json_decref(operation);
 	batches->batch_bytes += bytes;
 	batches->keys++;
-	return !ferror(batches->file) || file_failed();
+	return !ferror(batches->file) || temporary_file_failed();
 }
 
 static enum exit_status write_batch(struct key_batches *batches, const char *operations)
@@ -175,7 +159,7 @@ enum exit_status batches_write(struct key_batches *batches)
 	progress_end();
 	if (status != EXIT_DONE)
 		report_stop(batches, line, written, status);
-	else if (written < batches->keys && !file_failed())
+	else if (written < batches->keys && !temporary_file_failed())
 		status = EXIT_NOT_DONE;
 	free(line);
 	return status == EXIT_NOT_DONE && written > 0 ? EXIT_UNKNOWN : status;

@@ -7,6 +7,9 @@
 #include "part.h"
 #include "request.h"
 #include "say.h"
+#include "scratch.h"
+
+#define COPY_BYTES (64 << 10)
 
 const char *part_keep(struct part *part, char *text)
 {
@@ -23,7 +26,7 @@ const char *part_literal(struct part *part, const char *text)
 	return quoted;
 }
 
-PGresult *part_execute(struct part *part, struct connection *server, const char *sql)
+PGresult *part_execute(struct part *part, const char *sql)
 {
 	const struct statement statement = {.query.text = sql,
 										.is_verbatim = true,
@@ -37,22 +40,22 @@ PGresult *part_execute(struct part *part, struct connection *server, const char 
 		complain("canceled");
 		return NULL;
 	}
-	return ask(server, &statement, timeout_of(part->arguments), NULL);
+	return ask(part->target, &statement, timeout_of(part->arguments), NULL);
 }
 
-bool part_run(struct part *part, struct connection *server, char *sql)
+bool part_run(struct part *part, char *sql)
 {
-	PGresult *result = part_execute(part, server, part_keep(part, sql));
+	PGresult *result = part_execute(part, part_keep(part, sql));
 
 	PQclear(result);
 	return result != NULL;
 }
 
-/* Row security must not hide rows silently. */
-bool part_configure(struct part *part, struct connection *server)
+/* Row security must not hide rows silently.  Without statistics, the planner would compare each key with every leased one. */
+bool part_configure(struct part *part)
 {
 	return part_run(
-		part, server,
+		part,
 		copy_text(
 			"SELECT pg_catalog.set_config(name, value, false) FROM (VALUES ('search_path', 'pg_catalog, "
 			"pg_temp'), "
@@ -60,18 +63,14 @@ bool part_configure(struct part *part, struct connection *server)
 			"('IntervalStyle', 'postgres'), "
 			"('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'), "
 			"('statement_timeout', '0'), "
-			"('default_transaction_read_only', 'off'), ('row_security', 'off'), ('lock_timeout', '10s')) "
+			"('default_transaction_read_only', 'off'), ('row_security', 'off'), ('lock_timeout', '10s'), "
+			"('enable_nestloop', 'off')) "
 			"AS settings (name, value) WHERE " NO_TRANSACTION_TIMEOUT));
-}
-
-bool part_restore_scratch(struct part *part, struct scratch *scratch, const struct restore_plan *plan)
-{
-	return scratch_restore(scratch, plan) && part_configure(part, &scratch->server);
 }
 
 const char *part_value_of(struct part *part, char *sql)
 {
-	PGresult *row = part_execute(part, part->target, part_keep(part, sql));
+	PGresult *row = part_execute(part, part_keep(part, sql));
 	const char *value = row != NULL ? part_keep(part, copy_text(PQgetvalue(row, 0, 0))) : NULL;
 
 	PQclear(row);
@@ -81,38 +80,36 @@ const char *part_value_of(struct part *part, char *sql)
 bool part_commit(struct part *part, char *sql)
 {
 	bool is_sent = !interrupt_came();
-	bool done = part_run(part, part->target, sql);
+	bool done = part_run(part, sql);
 
 	part->is_unknown = !done && is_sent;
 	return done;
 }
 
-bool part_copy(struct part *part, struct connection *from, char *copy_out, struct connection *to,
-			   char *copy_in)
+/* A row that is missing from the copy would be deleted from the target, so only a complete copy is ended. */
+bool part_copy(struct part *part, char *sql, FILE *file)
 {
-	char *row;
-	int length;
+	static char buffer[COPY_BYTES];
+	PGconn *server;
+	PGresult *result;
+	size_t length;
 	bool copied = true;
 
-	part_keep(part, copy_in);
-	if (!part_run(part, from, copy_out) || !part_run(part, to, copy_text(copy_in)))
+	if (!part_run(part, sql))
 		return false;
-	(void) PQsetnonblocking(to->server, 0);
-	for (; copied && (length = PQgetCopyData(from->server, &row, false)) > 0; PQfreemem(row))
-		copied = PQputCopyData(to->server, row, length) == 1 && !interrupt_came();
-	/* A row that is missing from the copy would be deleted from the target, so both ends must confirm that it is complete. */
-	copied = copied && PQputCopyEnd(to->server, NULL) == 1;
-	for (int end = 0; end < 2 && copied; end++)
-	{
-		PGconn *server = (end == 0 ? from : to)->server;
-		PGresult *result = PQgetResult(server);
-
-		if (!(copied = PQresultStatus(result) == PGRES_COMMAND_OK))
-			complain("%s", part_keep(part, trouble_text(result, server)));
-		PQclear(result);
-		PQclear(PQgetResult(server)); /* the end of the command */
-	}
-	if (!copied)
-		complain("could not copy the rows from the temporary server");
+	if (fseeko(file, 0, SEEK_SET) != 0)
+		return temporary_file_failed();
+	server = part->target->server;
+	(void) PQsetnonblocking(server, 0);
+	while (copied && !interrupt_came() && (length = fread(buffer, 1, sizeof buffer, file)) > 0)
+		copied = PQputCopyData(server, buffer, (int) length) == 1;
+	if (ferror(file))
+		return temporary_file_failed();
+	copied = copied && PQputCopyEnd(server, interrupt_came() ? "canceled" : NULL) == 1;
+	result = PQgetResult(server);
+	if (!(copied = copied && PQresultStatus(result) == PGRES_COMMAND_OK))
+		complain("%s", part_keep(part, trouble_text(result, server)));
+	PQclear(result);
+	PQclear(PQgetResult(server)); /* the end of the command */
 	return copied;
 }

@@ -1,35 +1,128 @@
 /*
  * part_keys.c - selects the keys of a partial restore, in the backup and in the target.  Either can be sharded.
  *
+ * The keys are taken from the backup while it is verified, and wait in a temporary file until it has proved correct.  If the log
+ * has to be replayed, a scratch server does that, and the keys are taken from a backup of that server instead.
+ *
  * A shard's table also has rows that it does not own: the unfinished copy of a range that is moving to it, and the remains of one
- * that has left.  Only its row SHARD_OWN tells them apart (N1).
+ * that has left.  Only its row SHARD_OWN tells them apart (N1).  That row and those of the leases can follow the selected keys, so
+ * the target leaves out unowned and leased keys afterwards.
  */
+#include <endian.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "libs/command/evaluate.h"
+#include "libs/command/leases.h"
 #include "store/shards/rules/rows.h"
 
 #include "key_rows.h"
 #include "part.h"
 #include "request.h"
 #include "say.h"
+#include "scratch.h"
 
-static const char *prefix_literal(struct part *part)
+static const char *prefix_of(const struct part *part)
 {
-	return part_literal(part, option_or(part->arguments, OPTION_PREFIX, ""));
+	return option_or(part->arguments, OPTION_PREFIX, "");
 }
 
-/* Returns a FROM clause with those keys of a relation that the options and the condition select, except for leased ones. */
+/* Returns a FROM clause with those keys of a relation that the options and the condition select. */
 static const char *selection(struct part *part, const char *relation, const char *condition)
 {
-	return part_format(
-		part,
-		"(SELECT * FROM %s AS k WHERE partition = %s AND starts_with(key, %s) AND (%s) AND NOT EXISTS ("
-		"SELECT FROM paxoskv.kv AS l WHERE " ATTACHES_KEY "))",
-		relation, part_literal(part, partition_of(part->arguments)), prefix_literal(part), condition);
+	return part_format(part, "(SELECT * FROM %s AS k WHERE partition = %s AND starts_with(key, %s) AND (%s))",
+					   relation, part_literal(part, partition_of(part->arguments)),
+					   part_literal(part, prefix_of(part)), condition);
 }
 
-/* ---------------------------------------------------------------- the backup */
+/* ---------------------------------------------------------------- the rows of the backup */
+
+#define BACKUP_COLUMNS                                                                                       \
+	"partition text, key text, value text, revision bigint, written_at timestamptz, ttl_ms bigint, shard "   \
+	"bigint"
+#define BACKUP_COLUMN_COUNT 7
+
+/* The selected rows, in the binary format of COPY. */
+struct spool
+{
+	FILE *file;
+	struct shard_text partition;
+	struct shard_text prefix;
+	struct shard_text attachment; /* how the value begins in a row that attaches a selected key to a lease */
+};
+
+static void spool_field(FILE *file, const void *bytes, uint32_t length)
+{
+	uint32_t head = htobe32(bytes != NULL ? length : UINT32_MAX);
+
+	fwrite(&head, sizeof head, 1, file);
+	if (bytes != NULL)
+		fwrite(bytes, 1, length, file);
+}
+
+static void spool_number(FILE *file, uint64_t number)
+{
+	number = htobe64(number);
+	spool_field(file, &number, sizeof number);
+}
+
+static bool begins_with(const char *bytes, uint32_t length, struct shard_text start)
+{
+	return bytes != NULL && length >= start.length && memcmp(bytes, start.data, start.length) == 0;
+}
+
+static bool is_selected(const struct spool *spool, const struct hashed_row *row)
+{
+	struct shard_text partition = {row->partition, row->partition_length};
+
+	if (shard_text_compare(partition, shard_text_of(LEASES_PARTITION)) == 0)
+		return begins_with(row->value, row->value_length, spool->attachment);
+	return shard_text_compare(partition, spool->partition) == 0 &&
+		   begins_with(row->key, row->key_length, spool->prefix);
+}
+
+static void spool_row(void *context, int shard, const struct hashed_row *row)
+{
+	const struct spool *spool = context;
+	uint16_t columns = htobe16(BACKUP_COLUMN_COUNT);
+
+	if (!is_selected(spool, row))
+		return;
+	fwrite(&columns, sizeof columns, 1, spool->file);
+	spool_field(spool->file, row->partition, row->partition_length);
+	spool_field(spool->file, row->key, row->key_length);
+	spool_field(spool->file, row->value, row->value_length);
+	spool_number(spool->file, row->revision);
+	spool_number(spool->file, (uint64_t) row->written_at_us - POSTGRES_EPOCH_US);
+	spool_number(spool->file, expiry_decode((const uint8_t *) row->expiry, row->expiry_length).ttl_ms);
+	spool_number(spool->file, (uint64_t) shard);
+}
+
+/* Discards any earlier rows, and directs those of the given backup to the spool. */
+static bool spool_begin(struct spool *spool, struct contents *contents)
+{
+	/* The signature, no flags, and no extension of the header. */
+	static const char header[19] = "PGCOPY\n\377\r\n";
+
+	if (spool->file != NULL)
+		fclose(spool->file);
+	if ((spool->file = temporary_file_open()) == NULL)
+		return false;
+	fwrite(header, sizeof header, 1, spool->file);
+	contents->visitor = (struct key_visitor){.visit = spool_row, .context = spool};
+	return true;
+}
+
+static bool spool_send(struct part *part, struct spool *spool)
+{
+	static const int16_t trailer = -1;
+
+	fwrite(&trailer, sizeof trailer, 1, spool->file);
+	return part_run(part, copy_text("CREATE TEMP TABLE backup (" BACKUP_COLUMNS ")")) &&
+		   part_copy(part, copy_text("COPY pg_temp.backup FROM STDIN (FORMAT binary)"), spool->file);
+}
+
+/* ---------------------------------------------------------------- the keys that a shard owned */
 
 /* What the decoders of src/store/shards/rules have allocated, which they leave to their host to free. */
 static struct texts decoded;
@@ -69,10 +162,10 @@ static const char *ranges_condition(struct part *part, const struct shard_map *m
 	return condition;
 }
 
-static const char *decode_ownership(struct part *part, const char *self_row, const char *own_row)
+static const char *decode_ownership(struct part *part, const struct contents *shard)
 {
-	struct shard_self self = shard_self_decode(shard_text_of(self_row));
-	struct shard_map own = shard_own_decode(shard_text_of(own_row));
+	struct shard_self self = shard_self_decode(shard_text_of(shard->self_row != NULL ? shard->self_row : ""));
+	struct shard_map own = shard_own_decode(shard_text_of(shard->own_row != NULL ? shard->own_row : ""));
 	const char *condition = NULL;
 
 	/* A row that cannot be decoded reads as owning nothing, which would delete the shard's keys from the target. */
@@ -85,114 +178,88 @@ static const char *decode_ownership(struct part *part, const char *self_row, con
 	return condition;
 }
 
-/* Returns the condition for the keys of the selected partition that a scratch server owns, or NULL after reporting an error. */
-static const char *owned_keys(struct part *part, struct connection *server, bool *is_shard)
+/* Returns the condition for the keys of the selected partition that a cluster owned, or NULL after reporting an error. */
+static const char *owned_keys(struct part *part, const struct contents *cluster)
 {
-	PGresult *row =
-		part_execute(part, server,
-					 "SELECT self.value, own.value FROM paxoskv.kv AS self LEFT JOIN paxoskv.kv AS own "
-					 "ON own.partition = self.partition AND own.key = '" SHARD_OWN "' "
-					 "WHERE self.partition = '" MEMBERS_PARTITION "' AND self.key = '" SHARD_SELF "'");
-	const char *condition = NULL;
-
-	*is_shard = PQntuples(row) > 0;
-	if (row != NULL)
-		condition = *is_shard ? decode_ownership(part, PQgetvalue(row, 0, 0), PQgetvalue(row, 0, 1)) : "true";
-	PQclear(row);
-	return condition;
+	return cluster->is_shard ? decode_ownership(part, cluster) : "true";
 }
 
-/* The backup says nothing about the keys that other shards owned, so those must not be deleted from the target. */
-static bool select_from_cluster(struct part *part, const struct restore_plan *plan, const char **covered)
+/* Sets "wanted" and "covered" from the backups of some clusters, which are either one alone or all shards of a store. */
+static bool select_owned_keys(struct part *part, const struct contents *clusters, int count)
 {
-	bool is_shard;
+	const char *condition = "false";
 
-	if (!part_restore_scratch(part, &part->scratch, plan) ||
-		(*covered = owned_keys(part, &part->scratch.server, &is_shard)) == NULL)
-		return false;
-	if (is_shard)
-		remark("this covers only the keys that one shard owned at that point; all other keys are left alone");
-	part->source = selection(part, "paxoskv.kv", *covered);
-	return true;
-}
-
-/* Adds one shard's keys to those in the part's scratch server.  The first shard is restored into that server itself. */
-static bool collect_shard(struct part *part, const struct restore_plan *plan, bool is_first)
-{
-	struct scratch other = {0};
-	struct scratch *scratch = is_first ? &part->scratch : &other;
-	const char *owned = NULL;
-	bool is_shard;
-	bool collected = part_restore_scratch(part, scratch, plan) &&
-					 (owned = owned_keys(part, &scratch->server, &is_shard)) != NULL;
-
-	if (collected && is_first)
-		collected = part_run(part, &scratch->server,
-							 format_text("CREATE TEMP TABLE collected AS SELECT * FROM %s AS t",
-										 selection(part, "paxoskv.kv", owned)));
-	else if (collected)
-		collected = part_copy(
-			part, &scratch->server,
-			format_text("COPY (SELECT * FROM %s AS t) TO STDOUT", selection(part, "paxoskv.kv", owned)),
-			&part->scratch.server, copy_text("COPY pg_temp.collected FROM STDIN"));
-	scratch_remove(&other);
-	return collected;
-}
-
-static bool select_from_all_shards(struct part *part, struct restore_plan *plan)
-{
-	for (int i = 0; i < plan->contents.n_shards; i++)
+	for (int i = 0; i < count; i++)
 	{
-		plan_select_shard(plan, &plan->contents.shards[i]);
-		if (!collect_shard(part, plan, i == 0))
+		const char *owned = owned_keys(part, &clusters[i]);
+
+		if (owned == NULL)
 			return false;
+		condition =
+			part_format(part, "%s OR shard = %d AND (%s)", condition, clusters[i].visitor.shard, owned);
+		/* The backup of one shard says nothing about the keys of the others, so those must not be deleted from the target. */
+		part->covered = count == 1 ? owned : "true";
 	}
-	part->source = "pg_temp.collected";
+	part->wanted =
+		selection(part, "pg_temp.backup",
+				  part_format(part,
+							  "(%s) AND NOT EXISTS (SELECT FROM pg_temp.backup AS l WHERE " ATTACHES_KEY
+							  " AND l.shard = k.shard)",
+							  condition));
 	return true;
 }
 
-bool part_select_keys(struct part *part, struct restore_plan *plan)
+static bool select_keys(struct part *part, struct restore_plan *plan, const struct contents *backup)
 {
-	const char *covered = "true";
+	const char *name = part->arguments->option[OPTION_SHARD];
 
-	if (plan->contents.n_shards > 0 && plan->shard == NULL ? !select_from_all_shards(part, plan)
-														   : !select_from_cluster(part, plan, &covered))
-		return false;
-	part->all_keys = part->first_shard.n_nodes > 0 ? "pg_temp.present" : "paxoskv.kv";
-	part->current = selection(part, part->all_keys, covered);
-	part->columns = "partition, key, value";
-	if (!part->fills_table)
-		return true;
-	part->current = part_format(
-		part, "(SELECT * FROM " KEYS_TABLE " WHERE partition = %s AND starts_with(key, %s) AND (%s))",
-		part_literal(part, partition_of(part->arguments)), prefix_literal(part), covered);
-	part->columns = "partition, key, value, revision, written_at";
-	return true;
+	if (name != NULL)
+	{
+		if ((backup = plan_find_shard(&plan->contents, name)) == NULL)
+			return false;
+		plan_select_shard(plan, backup);
+	}
+	if (backup->n_shards > 0)
+		return select_owned_keys(part, backup->shards, backup->n_shards);
+	if (backup->is_shard)
+		remark("this covers only the keys that one shard owned at that point; all other keys are left alone");
+	return select_owned_keys(part, backup, 1);
+}
+
+bool part_read_backup(struct part *part, struct restore_plan *plan)
+{
+	const char *partition = partition_of(part->arguments);
+	struct spool spool = {.partition = shard_text_of(partition),
+						  .prefix = shard_text_of(prefix_of(part)),
+						  .attachment = shard_text_of(
+							  part_format(part, "%zu:%s%s", strlen(partition), partition, prefix_of(part)))};
+	struct contents replayed = {0};
+	bool done = spool_begin(&spool, &plan->contents) && plan_restore(plan, part->arguments);
+	bool has_log = plan->revision > plan->base_revision;
+
+	if (done && has_log)
+		done = spool_begin(&spool, &replayed) && scratch_restore(plan, &replayed) == EXIT_DONE;
+	done = done && select_keys(part, plan, has_log ? &replayed : &plan->contents) && spool_send(part, &spool);
+	if (spool.file != NULL)
+		fclose(spool.file);
+	contents_free(&replayed);
+	return done;
 }
 
 /* ---------------------------------------------------------------- the target */
 
-bool part_copy_ttls(struct part *part)
-{
-	return part_run(part, part->target, copy_text("CREATE TEMP TABLE ttls (key text, seconds numeric)")) &&
-		   part_copy(part, &part->scratch.server,
-					 format_text("COPY (SELECT key, " TTL_SECONDS
-								 " FROM %s AS k WHERE octet_length(hash) > 16) TO STDOUT",
-								 part->source),
-					 part->target, copy_text("COPY pg_temp.ttls FROM STDIN"));
-}
-
-bool part_read_current_keys(struct part *part)
+const char *part_current_keys(struct part *part)
 {
 	const char *schema = part->target->schema;
+	const char *relation = "paxoskv.kv";
 
-	if (!part_run(part, part->target, format_text("SELECT %s.paxos_sync()", schema)))
-		return false;
-	return part->first_shard.n_nodes == 0 ||
-		   (part_run(part, part->target,
-					 format_text("CREATE TEMP TABLE present AS SELECT * FROM "
-								 "%s.paxos_prefix(%s::text, NULL::bigint, %s::text, 'linearizable'::text)",
-								 schema, prefix_literal(part),
-								 part_literal(part, partition_of(part->arguments)))) &&
-			part_run(part, part->target, copy_text("ANALYZE pg_temp.present")));
+	if (part->fills_table)
+		return selection(part, KEYS_TABLE, part->covered);
+	if (!part_run(part, format_text("SELECT %s.paxos_sync()", schema)))
+		return NULL;
+	if (part->first_shard.n_nodes > 0)
+		relation = part_format(
+			part, "%s.paxos_prefix(%s::text, NULL::bigint, %s::text, 'linearizable'::text)", schema,
+			part_literal(part, prefix_of(part)), part_literal(part, partition_of(part->arguments)));
+	return selection(part, relation, part->covered);
 }

@@ -24,12 +24,8 @@ static void print_proof(const struct restore_plan *plan)
 /* A server that cannot be started says nothing about the backup. */
 static enum exit_status prove_cluster(const struct restore_plan *plan)
 {
-	struct scratch scratch = {0};
-	enum exit_status status = EXIT_DONE;
+	enum exit_status status = scratch_restore(plan, NULL);
 
-	if (!scratch_restore(&scratch, plan))
-		status = scratch.is_set_up ? EXIT_NOT_SO : EXIT_NOT_DONE;
-	scratch_remove(&scratch);
 	if (status == EXIT_DONE)
 		print_proof(plan);
 	else if (plan->shard != NULL)

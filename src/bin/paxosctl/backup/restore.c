@@ -397,7 +397,7 @@ bool restore_privately(const struct connection *connection, const struct argumen
 					   const struct restore_plan *plan)
 {
 	struct restore restore = {.arguments = arguments,
-							  .connection = *connection,
+							  .connection = connection_duplicate(connection, ""),
 							  .plan = plan,
 							  .shard = plan->shard,
 							  .is_private = true};

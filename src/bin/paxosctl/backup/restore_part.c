@@ -1,8 +1,8 @@
 /*
  * restore_part.c - brings back some keys, into a live cluster or into a table of an ordinary database.
  *
- * The backup is restored into a scratch server, and the selected keys are copied from there into a temporary table of the target.
- * The target then computes the differences, and changes only those keys, with ordinary writes.
+ * The selected keys of the backup are copied into a temporary table of the target.  The target then computes the differences, and
+ * only those keys are changed, with ordinary writes.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "key_batches.h"
+#include "key_rows.h"
 #include "output.h"
 #include "part.h"
 #include "request.h"
@@ -46,42 +47,29 @@ static bool connect_to_target(struct part *part, const struct connection *model)
 	part->target->accepts_plain_server = part->fills_table;
 	/* Unlike the later statements, this one may try several hosts. */
 	return ask_status(part->target, &anything, timeout_of(part->arguments)) == EXIT_DONE &&
-		   part_configure(part, part->target);
+		   part_configure(part);
 }
 
 /* ---------------------------------------------------------------- what is restored */
 
-static void describe_changes(struct part *part)
+/* Fills pg_temp.changes.  A key that is leased in the target is left alone. */
+static bool find_changes(struct part *part)
 {
-	const char *select = part_format(part, "SELECT partition, key, ROW(%s)::text AS content", part->columns);
+	const char *current = part_current_keys(part);
+	const char *differs = part->fills_table ? "(w.key, w.value, w.revision, w.written_at) IS DISTINCT FROM "
+											  "(k.key, k.value, k.revision, k.written_at)"
+											: "(w.key, w.value) IS DISTINCT FROM (k.key, k.value) AND NOT "
+											  "EXISTS (SELECT FROM paxoskv.kv AS l WHERE " ATTACHES_KEY ")";
 
-	part->changes = part_format(
-		part,
-		"(SELECT CASE WHEN w.key IS NULL THEN 'delete' WHEN c.key IS NULL THEN 'insert' ELSE 'update' END "
-		"AS action, partition, key FROM (%s FROM pg_temp.wanted) AS w FULL JOIN (%s FROM %s AS t) AS c "
-		"USING (partition, key) WHERE w.content IS DISTINCT FROM c.content)",
-		select, select, part->current);
-}
-
-static bool copy_rows(struct part *part)
-{
-	bool copied =
-		part_run(part, part->target,
-				 format_text("CREATE TEMP TABLE wanted AS SELECT %s FROM %s AS t LIMIT 0", part->columns,
-							 part->current)) &&
-		part_copy(part, &part->scratch.server,
-				  format_text("COPY (SELECT %s FROM %s AS t) TO STDOUT", part->columns, part->source),
-				  part->target, copy_text("COPY pg_temp.wanted FROM STDIN"));
-
-	/* A key that the target has, but that "current" leaves out, is leased. */
-	if (copied && !part->fills_table)
-		copied =
-			part_run(part, part->target,
-					 format_text("DELETE FROM pg_temp.wanted AS w WHERE EXISTS (SELECT FROM %s AS k "
-								 "WHERE k.partition = w.partition AND k.key = w.key) AND NOT EXISTS (SELECT "
-								 "FROM %s AS c WHERE c.key = w.key)",
-								 part->all_keys, part->current));
-	return copied && part_run(part, part->target, copy_text("ANALYZE pg_temp.wanted"));
+	return current != NULL &&
+		   part_run(
+			   part,
+			   format_text(
+				   "CREATE TEMP TABLE changes AS SELECT CASE WHEN w.key IS NULL THEN 'delete' "
+				   "WHEN k.key IS NULL THEN 'insert' ELSE 'update' END AS action, partition, key, w.value, "
+				   "w.revision, "
+				   "w.written_at, w.ttl_ms FROM %s AS w FULL JOIN %s AS k USING (partition, key) WHERE %s",
+				   part->wanted, current, differs));
 }
 
 /* ---------------------------------------------------------------- changing the target */
@@ -106,13 +94,10 @@ static bool write_keys(struct part *part)
 {
 	struct changes changes = {.are_valid = true};
 	const struct statement list = {
-		.query = {.text = part_format(
-					  part,
-					  "SELECT partition, key, w.value, t.seconds FROM %s AS c LEFT JOIN pg_temp.wanted AS w "
-					  "USING (partition, key) LEFT JOIN pg_temp.ttls AS t USING (key) ORDER BY key USING ~<~",
-					  part->changes),
-				  .on_row = on_change,
-				  .context = &changes},
+		.query =
+			{.text = "SELECT partition, key, value, ttl_ms / 1e3 FROM pg_temp.changes ORDER BY key USING ~<~",
+			 .on_row = on_change,
+			 .context = &changes},
 		.is_verbatim = true,
 		.no_limit = true,
 		.in_transaction = true,
@@ -121,7 +106,7 @@ static bool write_keys(struct part *part)
 
 	/* The batches can continue on another node, which part_configure() has not prepared. */
 	connection_set(part->target, "client_encoding", "UTF8");
-	if (part_copy_ttls(part) && batches_begin(&changes.batches, part->target, timeout_of(part->arguments)) &&
+	if (batches_begin(&changes.batches, part->target, timeout_of(part->arguments)) &&
 		ask_status(part->target, &list, timeout_of(part->arguments)) == EXIT_DONE && changes.are_valid)
 		status = batches_write(&changes.batches);
 	batches_free(&changes.batches);
@@ -151,39 +136,33 @@ static bool prepare_table(struct part *part, bool is_dry)
 	/* IF NOT EXISTS would need the privilege to create tables in any case. */
 	const char *existing = part_value_of(part, copy_text("SELECT to_regclass('" KEYS_TABLE "')"));
 
-	if (existing == NULL || !part_run(part, part->target, copy_text("BEGIN ISOLATION LEVEL READ COMMITTED")))
+	if (existing == NULL || !part_run(part, copy_text("BEGIN ISOLATION LEVEL READ COMMITTED")))
 		return false;
 	if (existing[0] == '\0')
-		return part_run(part, part->target,
-						copy_text("CREATE TABLE " KEYS_TABLE
-								  " (partition text, key text, value text, revision bigint, "
-								  "written_at timestamptz, PRIMARY KEY (partition, key))"));
-	return (is_dry || part_run(part, part->target,
-							   copy_text("LOCK TABLE " KEYS_TABLE " IN SHARE ROW EXCLUSIVE MODE"))) &&
+		return part_run(part, copy_text("CREATE TABLE " KEYS_TABLE
+										" (partition text, key text, value text, revision bigint, "
+										"written_at timestamptz, PRIMARY KEY (partition, key))"));
+	return (is_dry || part_run(part, copy_text("LOCK TABLE " KEYS_TABLE " IN SHARE ROW EXCLUSIVE MODE"))) &&
 		   check_owner(part);
 }
 
 static bool write_table(struct part *part)
 {
-	return part_run(part, part->target,
-					format_text("WITH changes AS %s, deleted AS (DELETE FROM " KEYS_TABLE
-								" WHERE (partition, key) IN "
-								"(SELECT partition, key FROM changes WHERE action = 'delete')) "
-								"INSERT INTO " KEYS_TABLE
-								" (%s) SELECT %s FROM pg_temp.wanted JOIN changes USING (partition, key) "
-								"ON CONFLICT (partition, key) DO UPDATE SET (value, revision, written_at) = "
-								"(excluded.value, excluded.revision, excluded.written_at)",
-								part->changes, part->columns, part->columns)) &&
+	return part_run(part,
+					copy_text("WITH deleted AS (DELETE FROM " KEYS_TABLE " WHERE (partition, key) IN "
+							  "(SELECT partition, key FROM pg_temp.changes WHERE action = 'delete')) "
+							  "INSERT INTO " KEYS_TABLE " (partition, key, value, revision, written_at) "
+							  "SELECT partition, key, value, revision, written_at FROM pg_temp.changes WHERE "
+							  "action <> 'delete' "
+							  "ON CONFLICT (partition, key) DO UPDATE SET (value, revision, written_at) = "
+							  "(excluded.value, excluded.revision, excluded.written_at)")) &&
 		   part_commit(part, copy_text("COMMIT"));
 }
 
 static bool show_changes(struct part *part, struct session *session)
 {
-	PGresult *rows = part_execute(part, part->target,
-								  part_format(part,
-											  "SELECT action, ROW(partition, key)::text COLLATE \"C\" AS "
-											  "key FROM %s AS c ORDER BY 2 LIMIT " CHANGES_SHOWN,
-											  part->changes));
+	PGresult *rows = part_execute(part, "SELECT action, ROW(partition, key)::text COLLATE \"C\" AS key "
+										"FROM pg_temp.changes ORDER BY 2 LIMIT " CHANGES_SHOWN);
 
 	if (rows != NULL)
 		print_table(part->arguments, &session->connection, rows);
@@ -204,16 +183,14 @@ static bool bring_back(struct part *part, struct session *session, const char *p
 	bool is_dry = part->arguments->option[OPTION_DRY_RUN] != NULL;
 	const char *counts;
 
-	if (!(part->fills_table ? prepare_table(part, is_dry) : part_read_current_keys(part)) || !copy_rows(part))
+	if ((part->fills_table && !prepare_table(part, is_dry)) || !find_changes(part))
 		return false;
-	describe_changes(part);
-	if ((counts = part_value_of(
-			 part,
-			 format_text(
-				 "SELECT format('%%s to insert, %%s to update, %%s to delete', "
-				 "count(*) FILTER (WHERE action = 'insert'), count(*) FILTER (WHERE action = 'update'), "
-				 "count(*) FILTER (WHERE action = 'delete')) FROM %s AS c",
-				 part->changes))) == NULL)
+	counts = part_value_of(
+		part,
+		copy_text("SELECT format('%s to insert, %s to update, %s to delete', "
+				  "count(*) FILTER (WHERE action = 'insert'), count(*) FILTER (WHERE action = 'update'), "
+				  "count(*) FILTER (WHERE action = 'delete')) FROM pg_temp.changes"));
+	if (counts == NULL)
 		return false;
 	remark("as of %s: %s", point, counts);
 	if (is_dry)
@@ -240,17 +217,6 @@ static bool check_options(const struct arguments *arguments)
 	return false;
 }
 
-/* Narrows the plan to the shard of --shard. */
-static bool choose_shard(const struct arguments *arguments, struct restore_plan *plan)
-{
-	const char *name = arguments->option[OPTION_SHARD];
-	const struct contents *shard = name != NULL ? plan_find_shard(&plan->contents, name) : NULL;
-
-	if (shard != NULL)
-		plan_select_shard(plan, shard);
-	return name == NULL || shard != NULL;
-}
-
 enum exit_status restore_part(struct session *session, const struct arguments *arguments)
 {
 	struct part part = {.arguments = arguments, .fills_table = arguments->option[OPTION_INTO] != NULL};
@@ -259,14 +225,12 @@ enum exit_status restore_part(struct session *session, const struct arguments *a
 
 	interrupt_on_termination(true);
 	done = check_options(arguments) && connect_to_target(&part, &session->connection) &&
-		   plan_restore(&plan, arguments) && choose_shard(arguments, &plan) &&
-		   part_select_keys(&part, &plan) && bring_back(&part, session, describe_point(&part, &plan));
+		   part_read_backup(&part, &plan) && bring_back(&part, session, describe_point(&part, &plan));
 	if (part.is_unknown && part.fills_table)
 		complain("some or all of the changes may have been made\nHINT:  Run the same command again. It "
 				 "writes only what still differs.");
 	PQfinish(part.given.server);
 	connection_free(&part.first_shard);
-	scratch_remove(&part.scratch);
 	plan_free(&plan);
 	texts_free(&part.owned);
 	interrupt_on_termination(false);

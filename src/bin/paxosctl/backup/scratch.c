@@ -28,6 +28,15 @@
 /* The catalogs, and the first segments of the WAL and of the log. */
 #define EMPTY_SERVER_MB 100
 
+struct scratch
+{
+	char *directory;
+	char *programs;
+	char *conninfo;
+	pid_t postmaster;
+	FILE *log;
+};
+
 /* libpq's variables describe the user's cluster, and must not redirect a connection that is meant for the scratch server. */
 static char **hide_libpq_variables(void)
 {
@@ -80,11 +89,31 @@ static pid_t start_program(const struct scratch *scratch, const char **words)
 	return child;
 }
 
-const char *temporary_directory(void)
+static const char *temporary_directory(void)
 {
 	const char *directory = getenv("TMPDIR");
 
 	return directory != NULL && directory[0] == '/' ? directory : "/var/tmp";
+}
+
+bool temporary_file_failed(void)
+{
+	complain("could not use a temporary file in \"%s\": %s\n"
+			 "HINT:  Set TMPDIR to a writable directory with room for all keys.",
+			 temporary_directory(), strerror(errno));
+	return false;
+}
+
+FILE *temporary_file_open(void)
+{
+	char *path = format_text("%s/paxosctl.XXXXXX", temporary_directory());
+	int fd = mkostemp(path, O_CLOEXEC);
+	FILE *file = fd >= 0 && unlink(path) == 0 ? fdopen(fd, "w+") : NULL;
+
+	if (file == NULL)
+		temporary_file_failed();
+	free(path);
+	return file;
 }
 
 static bool make_directory(struct scratch *scratch)
@@ -166,39 +195,47 @@ static bool start_server(struct scratch *scratch)
 	return false;
 }
 
-static bool create_extension(struct scratch *scratch, const struct connection *model, int64_t timeout_ms)
+static bool create_extension(const struct connection *model, int64_t timeout_ms)
 {
 	const struct statement create = {
 		.query.text = "CREATE EXTENSION paxoskv", .no_limit = true, .keeps_interrupt = true};
+	struct connection connection = connection_duplicate(model, "");
+	enum exit_status status;
 
-	scratch->server = connection_duplicate(model, "");
-	scratch->server.accepts_plain_server = true;
-	return ask_status(&scratch->server, &create, timeout_ms) == EXIT_DONE;
+	connection.accepts_plain_server = true;
+	status = ask_status(&connection, &create, timeout_ms);
+	connection_leave(&connection, NULL);
+	return status == EXIT_DONE;
 }
 
-bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan)
+static char *conninfo_of(const struct scratch *scratch)
 {
-	char **variables = hide_libpq_variables();
-	struct arguments arguments = {.option[OPTION_NO_PASSWORD] = ""};
+	char *host = escape_quotes(scratch->directory, '\'');
+	char *settings = escape_quotes(DIRECT_OPTIONS, '\'');
+	char *conninfo =
+		format_text("host='%s' port=5432 dbname=postgres user=postgres client_encoding=UTF8 options='%s'",
+					host, settings);
+
+	free(settings);
+	free(host);
+	return conninfo;
+}
+
+static enum exit_status restore_into(struct scratch *scratch, const struct restore_plan *plan,
+									 struct contents *result)
+{
+	struct arguments arguments = {.option[OPTION_NO_PASSWORD] = "", .option[OPTION_FAST] = ""};
 	struct connection connection = {0};
-	bool restored = make_directory(scratch) && check_space(scratch, plan_base(plan));
+	bool done;
 
-	if (restored)
-	{
-		char *host = escape_quotes(scratch->directory, '\'');
-		char *settings = escape_quotes(DIRECT_OPTIONS, '\'');
-
-		arguments.option[OPTION_DBNAME] = scratch->conninfo =
-			format_text("host='%s' port=5432 dbname=postgres user=postgres client_encoding=UTF8 options='%s'",
-						host, settings);
-		free(settings);
-		free(host);
-	}
-	scratch->is_set_up = restored && start_server(scratch) && connection_prepare(&connection, &arguments) &&
-						 create_extension(scratch, &connection, timeout_of(&arguments));
-	restored = scratch->is_set_up && restore_privately(&connection, &arguments, plan);
-	restore_variables(variables);
-	return restored;
+	arguments.option[OPTION_DBNAME] = scratch->conninfo = conninfo_of(scratch);
+	if (!start_server(scratch) || !connection_prepare(&connection, &arguments) ||
+		!create_extension(&connection, timeout_of(&arguments)))
+		return EXIT_NOT_DONE;
+	done = restore_privately(&connection, &arguments, plan) &&
+		   (result == NULL || backup_download(&connection, &arguments, NULL, result));
+	connection_leave(&connection, NULL);
+	return done ? EXIT_DONE : EXIT_NOT_SO;
 }
 
 static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *position)
@@ -206,11 +243,10 @@ static int remove_entry(const char *path, const struct stat *status, int type, s
 	return remove(path);
 }
 
-void scratch_remove(struct scratch *scratch)
+static void remove_server(struct scratch *scratch)
 {
 	int status;
 
-	PQfinish(scratch->server.server);
 	if (scratch->postmaster > 0 && waitpid(scratch->postmaster, NULL, WNOHANG) == 0 &&
 		kill(scratch->postmaster, SIGQUIT) == 0)
 		child_wait(scratch->postmaster, &status);
@@ -222,4 +258,17 @@ void scratch_remove(struct scratch *scratch)
 	free(scratch->directory);
 	free(scratch->programs);
 	free(scratch->conninfo);
+}
+
+enum exit_status scratch_restore(const struct restore_plan *plan, struct contents *result)
+{
+	char **variables = hide_libpq_variables();
+	struct scratch scratch = {0};
+	enum exit_status status = EXIT_NOT_DONE;
+
+	if (make_directory(&scratch) && check_space(&scratch, plan_base(plan)))
+		status = restore_into(&scratch, plan, result);
+	remove_server(&scratch);
+	restore_variables(variables);
+	return status;
 }
