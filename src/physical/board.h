@@ -168,6 +168,7 @@ typedef struct SendersBoard
 /* See copy_verdict.c.  The copy checker writes all of this, and a sender sets is_wanted. */
 typedef struct CopyBoard
 {
+	pg_atomic_uint32 checker_procno; /* NO_PROC until it has started */
 	pg_atomic_uint32 is_incomplete;
 	pg_atomic_uint32 is_unchecked;
 	pg_atomic_uint32 is_wanted;      /* a clone is waiting for a comparison */

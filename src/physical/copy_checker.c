@@ -10,6 +10,7 @@
 #include "access/xlogrecovery.h"
 #include "storage/proc.h"
 
+#include "pg_compat.h"
 #include "physical/apply_delay.h"
 #include "physical/board.h"
 #include "physical/comparison.h"
@@ -152,7 +153,11 @@ static long take_turn(void *state, bool has_new_settings)
 			 (is_wanted && checker->n_failures == 0))
 		check(checker, control, peers);
 	slot_copies_maintain(control, list_member_oid(peers, control->primary_id));
-	return copy_is_unchecked() && control->voters.size > 1 ? BUSY_TURN_MS : TURN_MS;
+	if (copy_is_unchecked() && control->voters.size > 1)
+		return BUSY_TURN_MS;
+	/* Once the data has been compared in this term, anything more urgent than the slots sets the latch. */
+	return peers != NIL && checker->term == control->term && !copy_check_is_wanted() ? SLOT_COPIES_INTERVAL_MS
+																					 : TURN_MS;
 }
 
 void paxoskv_copy_checker_main(Datum argument)
@@ -162,5 +167,6 @@ void paxoskv_copy_checker_main(Datum argument)
 	worker_start(NULL);
 	/* See paxoskv_wal_keeper_main(). */
 	InitProcessPhase2();
+	pg_atomic_write_u32(&physical_board->copy.checker_procno, (uint32) compat_my_procno());
 	worker_loop(take_turn, &checker);
 }

@@ -13,6 +13,7 @@
 #include "physical/initial_sizes.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
+#include "store/shared/shmem.h"
 
 /* A clone need not wait for another comparison if the last one ended within this time, or within so many times its own duration. */
 #define FRESH_MS 500
@@ -22,6 +23,7 @@
 
 void copy_verdict_attach(void)
 {
+	pg_atomic_init_u32(&board->checker_procno, (uint32) NO_PROC);
 	pg_atomic_init_u32(&board->is_incomplete, file_exists(INCOMPLETE_FILE));
 	pg_atomic_init_u32(&board->is_unchecked, initial_sizes_exist());
 	pg_atomic_init_u32(&board->is_wanted, 0);
@@ -38,11 +40,17 @@ bool copy_is_unchecked(void)
 	return pg_atomic_read_u32(&board->is_unchecked) != 0;
 }
 
+void copy_wake_checker(void)
+{
+	shmem_wake_proc((int) pg_atomic_read_u32(&board->checker_procno));
+}
+
 bool copy_is_freshly_checked(void)
 {
 	if (clock_ms() < pg_atomic_read_u64(&board->fresh_until_ms))
 		return true;
-	pg_atomic_write_u32(&board->is_wanted, 1);
+	if (pg_atomic_exchange_u32(&board->is_wanted, 1) == 0)
+		copy_wake_checker();
 	return false;
 }
 

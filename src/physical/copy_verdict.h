@@ -20,6 +20,8 @@ extern bool copy_is_unchecked(void);
 extern bool copy_is_freshly_checked(void);
 /* Before anything that can begin a base backup.  It ends the session. */
 extern void copy_refuse_if_incomplete(void);
+/* The copy checker seldom looks at the control state within a term, so the steward calls this whenever its own state changes. */
+extern void copy_wake_checker(void);
 
 /* The rest is for the copy checker.  Whether a clone is waiting for a comparison; and the end of one that took so long. */
 extern bool copy_check_is_wanted(void);

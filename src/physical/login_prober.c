@@ -19,9 +19,11 @@
 #include "store/shared/clock.h"
 #include "store/shared/logins.h"
 #include "store/shared/settings.h"
+#include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
 #define TURN_MS 100
+#define IDLE_TURN_MS 1000
 #define PRIMARY_INTERVAL_MS 10000
 #define STANDBY_INTERVAL_MS 30000
 #define RETRY_MIN_MS 100
@@ -168,14 +170,33 @@ static void update_targets(LoginProber *prober, const struct control *control)
 	}
 }
 
-static bool is_due(const Target *target, const struct control *control)
+static uint64 due_ms(const Target *target, const struct control *control)
 {
 	uint64 pause_ms = target->node_id == control->primary_id ? PRIMARY_INTERVAL_MS : STANDBY_INTERVAL_MS;
 
 	if (target->n_failures > 0)
 		pause_ms = Min((uint64) RETRY_MIN_MS << Min(target->n_failures - 1, 10),
 					   target->outcome == LOGIN_UNANSWERED ? UNANSWERED_RETRY_MAX_MS : RETRY_MAX_MS);
-	return target->node_id != 0 && (target->is_due || clock_ms() >= target->tested_ms + pause_ms);
+	if (target->node_id == 0)
+		return PG_UINT64_MAX;
+	return target->is_due ? 0 : target->tested_ms + pause_ms;
+}
+
+/* Nothing wakes this worker when a member becomes live, so it polls unless all others are targets already. */
+static long time_to_sleep(const LoginProber *prober, const struct control *control)
+{
+	long sleep_ms = IDLE_TURN_MS;
+
+	for (uint32 i = 0; i < control->config.n_members; i++)
+	{
+		const Target *target = &prober->targets[i];
+
+		if (target->node_id != 0)
+			sleep_ms = Min(sleep_ms, request_time_left(due_ms(target, control)));
+		else if (control->config.members[i].node_id != (uint32) paxoskv_node_id)
+			sleep_ms = Min(sleep_ms, TURN_MS);
+	}
+	return control->term != 0 ? sleep_ms : TURN_MS;
 }
 
 /* ---------------------------------------------------------------- results */
@@ -238,6 +259,8 @@ static long take_turn(void *state, bool has_new_settings)
 	LoginProber *prober = state;
 	const struct control *control = physical_read_control();
 
+	/* The latch is then set by the next state message, which is what tells of a reload or a restart. */
+	ConditionVariablePrepareToSleep(&paxos_shared->state.heard_cv);
 	logins_note_progress();
 	update_targets(prober, control);
 	if (has_new_settings)
@@ -247,12 +270,12 @@ static long take_turn(void *state, bool has_new_settings)
 		int place = prober->next_place;
 
 		prober->next_place = (place + 1) % STATE_LOGINS_MAX;
-		if (!is_due(&prober->targets[place], control))
+		if (clock_ms() < due_ms(&prober->targets[place], control))
 			continue;
 		test(prober, control, place);
 		return 0;
 	}
-	return TURN_MS;
+	return time_to_sleep(prober, control);
 }
 
 void paxoskv_login_prober_main(Datum argument)

@@ -36,7 +36,6 @@
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
-#define INTERVAL_MS 500
 #define POLL_MS 50
 /* In a slot's file, the state follows a magic number, a checksum, a version and a length. */
 #define STATE_OFFSET 16
@@ -535,7 +534,7 @@ void slot_copies_maintain(const struct control *control, bool follows_primary)
 	if ((!follows_primary && !is_primary) || clock_ms() < due_ms ||
 		strstr(paxoskv_suspend_at, "slot_copies") != NULL)
 		return;
-	due_ms = clock_ms() + INTERVAL_MS;
+	due_ms = clock_ms() + SLOT_COPIES_INTERVAL_MS;
 	if (!is_primary && !prepare_sample(control))
 		return;
 	sample.term = 0;

@@ -49,7 +49,8 @@ extern void slots_prepare_promotion(void);
 /* Until replay has begun, they may not be. */
 extern bool slots_are_loaded(void);
 
-/* slot_copies.c, in the copy checker: creates and advances this node's shared slots. */
+/* slot_copies.c, in the copy checker: creates and advances this node's shared slots, at most once in this interval. */
+#define SLOT_COPIES_INTERVAL_MS 500
 extern void slot_copies_maintain(const struct control *control, bool follows_primary);
 
 #endif /* PAXOSKV_PHYSICAL_SLOTS_H */

@@ -692,6 +692,8 @@ static bool take_step(StewardWorker *worker, const struct control *control, bool
 	if (has_command)
 		(void) physical_post(MAILBOX_STEWARD, &command);
 	publish_term(worker, heard_ms);
+	if (worker->steward.state != before)
+		copy_wake_checker();
 	return worker->steward.state != before;
 }
 

@@ -133,6 +133,7 @@ typedef struct ConsensusWorker
 	uint64 status_published_ms;
 	uint64 no_quorum_since_ms; /* 0: there is one */
 	uint64 admission_checked_ms;
+	uint32 n_refreshes;           /* of the status, since then */
 	bool damage_reported;         /* and not yet that it is healed */
 	bool refresh_skipped;         /* since then something may have changed */
 	struct log_limit slow_rounds; /* E1: warnings of them */

@@ -11,7 +11,12 @@
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 
+/*
+ * A busy worker refreshes its status in only so many passes of each period, and then has to wake up once more when the period ends.
+ * The passes of one heartbeat or command stay within that number, so an idle worker does not.
+ */
 #define REFRESH_MS 20
+#define REFRESH_PASSES 6
 #define PUBLISH_MS 100
 /* Where nothing happens: when the others were last heard, and why they can't be reached. */
 #define PUBLISH_IDLE_MS 1000
@@ -134,10 +139,15 @@ bool status_refresh(ConsensusWorker *consensus, bool now)
 	bool changed;
 	bool lost;
 
-	consensus->refresh_skipped = !now && consensus->now_ms < consensus->admission_checked_ms + REFRESH_MS;
+	if (consensus->now_ms >= consensus->admission_checked_ms + REFRESH_MS)
+	{
+		consensus->admission_checked_ms = consensus->now_ms;
+		consensus->n_refreshes = 0;
+	}
+	consensus->refresh_skipped = !now && consensus->n_refreshes >= REFRESH_PASSES;
 	if (consensus->refresh_skipped)
 		return false;
-	consensus->admission_checked_ms = consensus->now_ms;
+	consensus->n_refreshes++;
 	if (consensus->core != NULL)
 	{
 		paxos_status(consensus->core, &consensus->status);
