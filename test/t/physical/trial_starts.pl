@@ -72,7 +72,11 @@ subtest 'an earlier version without a primary' => sub {
 	like(ctl([ $standbys[0] ], qw(-T 1 config-restore), $good), qr/^3 .*each node restores version $good by itself.*cannot record the change yet/s, 'is restored provisionally');
 	my $state = q{SELECT current_setting('work_mem'), count(*) FROM pg_hba_file_rules WHERE auth_method = 'reject' AND user_name = '{app}'};
 	ok(await_value($_, $state, '9MB|0'), "... on node $_") for @standbys;
+	$cluster->suspend_at($_, 'promotion') for @standbys;
 	like(ctl(\@standbys, 'resume'), qr/^0 /, '... and failover can be resumed');
+	await_value($standbys[0], q{SELECT count(*) FROM paxoskv.stat_physical WHERE state = 'primary'}, 1);
+	like(ctl([ $standbys[0] ], qw(-T 1 config-restore), $good), qr/^3 .*cannot record the change yet/s, 'a node that is elected but not promoted does not count as a primary');
+	$cluster->resume($_) for @standbys;
 	$cluster->start($primary);
 	$cluster->settle;
 	ok(await_value($primary, count_problems('config-restore') . " AND node_id <> $primary", 2), '... which they keep, and health reports');

@@ -415,9 +415,10 @@ static const PGresult *read_version(struct connection *connection, const char *v
 static void restore_without_primary(struct setup *setup, const char *version)
 {
 	static const char order[] = "SELECT paxoskv.restore_configuration($1::bigint)";
+	/* A node has the state "primary" as soon as it is elected, but primary_id names it only once its term is established. */
 	static const char can_record[] =
 		"SELECT quorum AND (NOT current_setting('paxoskv.physical')::boolean OR EXISTS (SELECT FROM "
-		"paxoskv.stat_physical WHERE state = 'primary')) FROM @paxos_status()";
+		"paxoskv.stat_physical WHERE state = 'primary' AND node_id = primary_id)) FROM @paxos_status()";
 	struct connection *any = shared_connect(setup);
 	int64_t until = now_ms() + 3 * timeout_of(setup->arguments);
 
