@@ -47,11 +47,10 @@ static bool begin_here(RowScan *scan, const ShardRead *read)
 	return true;
 }
 
-/* The index scan allocates in the current memory context, and keeps a pointer to the array. */
+/* The index scan keeps a pointer to the array. */
 static void position_here(RowScan *scan, const RowWindow *window)
 {
 	KeyRange range = key_range_intersect(scan->query.range, window->bounds);
-	MemoryContext caller = MemoryContextSwitchTo(scan->memory);
 	ArrayType *previous = scan->window_keys;
 	ArrayType *keys = scan->query.key_array;
 
@@ -64,36 +63,6 @@ static void position_here(RowScan *scan, const RowWindow *window)
 	scan->stored.direction = scan->is_backward ? BackwardScanDirection : ForwardScanDirection;
 	if (previous != NULL)
 		pfree(previous);
-	MemoryContextSwitchTo(caller);
-}
-
-static void store_row(const ShardKeyValue *row, void *argument)
-{
-	RowScan *scan = argument;
-	Datum columns[KV_COLUMNS];
-	Datum values[KEY_VALUE_COLUMNS];
-	bool nulls[KEY_VALUE_COLUMNS] = {false};
-
-	sql_columns_of_shard_row(
-		columns, (TextArgument){scan->query.range.partition, scan->query.range.partition_length}, row);
-	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
-		values[i] = columns[key_value_columns[i] - 1];
-	tuplestore_putvalues(scan->fetched, scan->slot->tts_tupleDescriptor, values, nulls);
-	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
-		if (key_value_types[i] == TEXTOID)
-			pfree(DatumGetPointer(values[i]));
-}
-
-/* All rows are fetched at once, so that no other shard keeps a snapshot while the caller takes its time. */
-static void fetch_from_shards(RowScan *scan, const ShardRead *read)
-{
-	TupleDesc descriptor = CreateTemplateTupleDesc(KEY_VALUE_COLUMNS);
-
-	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
-		TupleDescInitEntry(descriptor, (AttrNumber) (i + 1), NULL, key_value_types[i], -1, 0);
-	scan->slot = MakeSingleTupleTableSlot(descriptor, &TTSOpsMinimalTuple);
-	scan->fetched = tuplestore_begin_heap(scan->is_backward, false, work_mem);
-	shard_read(read, store_row, scan);
 }
 
 static int compare_own_writes(const ListCell *left, const ListCell *right)
@@ -146,37 +115,26 @@ RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query, RowW
 {
 	RowScan *scan = palloc0(sizeof(RowScan));
 	const RowQuery *query = &scan->query;
-	uint64 max_rows = window.is_final ? window.max_rows : PG_UINT64_MAX;
+	uint64 max_rows = window.max_rows;
 	KeyRange range;
 	ShardRead read;
 
 	scan->memory = CurrentMemoryContext;
 	read_query(fcinfo, &scan->query);
-	range = window.is_final ? key_range_intersect(query->range, window.bounds) : query->range;
+	range = key_range_intersect(query->range, window.fixed_bounds);
 	scan->is_backward = window.is_backward;
 	if (query->limited)
 		max_rows = query->max_rows;
 	scan->own_writes = collect_own_writes(scan, &range, max_rows);
-	/* Another shard counts rows from the start of the range, and each own write may hide one of them. */
-	if (window.is_backward)
-		max_rows = PG_UINT64_MAX;
-	else if (max_rows != PG_UINT64_MAX)
+	/* Each own write may hide one of the rows that another shard sends. */
+	if (max_rows != PG_UINT64_MAX)
 		max_rows += list_length(scan->own_writes);
-	read = (ShardRead){shard_span_of_range(&range), query->keys, query->n_keys, query->level, max_rows};
+	read = (ShardRead){shard_span_of_range(&range), query->keys, query->n_keys, query->level, max_rows,
+					   window.is_backward};
 	if (!shard_read_seems_local(&read) || !begin_here(scan, &read))
-		fetch_from_shards(scan, &read);
+		scan->fetched = fetched_rows_read(&read);
 	row_scan_restart(scan, window);
 	return scan;
-}
-
-static bool next_fetched(RowScan *scan, Datum *values, bool *nulls)
-{
-	if (!tuplestore_gettupleslot(scan->fetched, !scan->is_backward, false, scan->slot))
-		return false;
-	slot_getallattrs(scan->slot);
-	memcpy(values, scan->slot->tts_values, KEY_VALUE_COLUMNS * sizeof(*values));
-	memcpy(nulls, scan->slot->tts_isnull, KEY_VALUE_COLUMNS * sizeof(*nulls));
-	return true;
 }
 
 static void pick_columns(Datum *values, bool *nulls, const Datum *columns, const bool *column_nulls)
@@ -192,7 +150,8 @@ static void pick_columns(Datum *values, bool *nulls, const Datum *columns, const
 static bool next_stored(RowScan *scan, Datum *values, bool *nulls)
 {
 	MemoryContext caller = MemoryContextSwitchTo(scan->memory);
-	bool found = scan->fetched != NULL ? next_fetched(scan, values, nulls) : kv_scan_next(&scan->stored);
+	bool found =
+		scan->fetched != NULL ? fetched_rows_next(scan->fetched, values, nulls) : kv_scan_next(&scan->stored);
 
 	MemoryContextSwitchTo(caller);
 	if (found && scan->fetched == NULL)
@@ -262,6 +221,7 @@ bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
 void row_scan_restart(RowScan *scan, RowWindow window)
 {
 	const KeyRange *bounds = &window.bounds;
+	MemoryContext caller;
 
 	scan->n_rows = 0;
 	scan->first_own =
@@ -270,22 +230,19 @@ void row_scan_restart(RowScan *scan, RowWindow window)
 						? find_own_write(scan, (TextArgument){bounds->end, bounds->end_length})
 						: list_length(scan->own_writes);
 	scan->has_ahead = scan->is_at_end = false;
-	if (scan->fetched == NULL)
-	{
+	caller = MemoryContextSwitchTo(scan->memory);
+	if (scan->fetched != NULL)
+		fetched_rows_restart(scan->fetched, window.bounds);
+	else
 		position_here(scan, &window);
-		return;
-	}
-	tuplestore_rescan(scan->fetched);
-	if (scan->is_backward)
-		(void) tuplestore_skiptuples(scan->fetched, PG_INT64_MAX, true);
+	MemoryContextSwitchTo(caller);
 }
 
 void row_scan_end(RowScan *scan)
 {
 	if (scan->fetched != NULL)
 	{
-		ExecDropSingleTupleTableSlot(scan->slot);
-		tuplestore_end(scan->fetched);
+		fetched_rows_end(scan->fetched);
 		return;
 	}
 	kv_scan_end(&scan->stored);

@@ -10,9 +10,9 @@
 
 #include "fmgr.h"
 #include "utils/snapshot.h"
-#include "utils/tuplestore.h"
 
 #include "store/api/arguments.h"
+#include "store/api/fetched_rows.h"
 #include "store/api/result.h"
 #include "store/catalog/kv_scan.h"
 
@@ -36,8 +36,8 @@ typedef struct RowWindow
 	KeyRange bounds; /* its partition is not set, and either bound can be NULL */
 	ArrayType *keys; /* of text; NULL either at every restart or at none */
 	bool is_backward;
-	bool is_final;   /* no restart has other bounds */
-	uint64 max_rows; /* of those within the bounds; it needs is_final */
+	KeyRange fixed_bounds; /* those that hold at every restart */
+	uint64 max_rows;       /* of the rows within those */
 } RowWindow;
 
 #define WHOLE_WINDOW ((RowWindow){.max_rows = PG_UINT64_MAX})
@@ -68,9 +68,8 @@ typedef struct RowScan
 	Snapshot snapshot;
 	KvScan stored;
 	ArrayType *window_keys; /* a copy, for as long as the index scan uses it */
-	/* Instead of those, if other shards own some of the keys: their rows as paxoskv.key_value, and the one in hand. */
-	Tuplestorestate *fetched;
-	TupleTableSlot *slot;
+	/* Instead of those, if other shards own some of the keys. */
+	FetchedRows *fetched;
 	/* The transaction's deferred writes, as OwnWrites in ascending order.  They replace the stored rows of their keys. */
 	List *own_writes;
 	int first_own; /* those from first_own up to end_own lie in the window, and are yet to come */

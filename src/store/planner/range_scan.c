@@ -35,7 +35,6 @@
 #include "store/api/result.h"
 #include "store/planner/planner.h"
 #include "store/planner/range_window.h"
-#include "store/shared/shmem.h"
 
 /* ---------------------------------------------------------------- execution */
 
@@ -352,14 +351,13 @@ static const CustomPathMethods path_methods = {.CustomName = "paxoskv rows", .Pl
 
 /*
  * Offers to look up the key for each row of other relations.  Nobody knows how many rows the function has, and this way a join costs no more
- * than its other side.  Rows of another shard are fetched at once, and cannot be looked up.
+ * than its other side.  Rows of another shard are fetched once, and looked up here.
  */
 static void add_lookup_paths(PlannerInfo *root, RelOptInfo *relation, const CustomPath *whole)
 {
 	ListCell *cell;
 
-	if (paxos_shared == NULL || pg_atomic_read_u32(&paxos_shared->shards.use) == SHARDS_PRESENT ||
-		!bms_is_empty(relation->lateral_relids))
+	if (!bms_is_empty(relation->lateral_relids))
 		return;
 	foreach (cell, range_window_join_conditions(root, relation))
 	{

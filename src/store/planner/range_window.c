@@ -20,6 +20,7 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
+#include "store/client/row_limit.h"
 #include "store/planner/planner.h"
 #include "store/planner/range_window.h"
 
@@ -241,14 +242,6 @@ List *range_window_plan(PlannerInfo *root, const RelOptInfo *relation, const Lis
 
 /* ---------------------------------------------------------------- execution */
 
-static bool may_change(Node *node, void *unused)
-{
-	if (node == NULL)
-		return false;
-	return (IsA(node, Param) && ((Param *) node)->paramkind == PARAM_EXEC) || IsA(node, SubPlan) ||
-		   expression_tree_walker(node, may_change, NULL);
-}
-
 void range_window_begin(WindowState *state, const List *description, List *expressions, PlanState *node)
 {
 	if (description == NIL)
@@ -256,8 +249,10 @@ void range_window_begin(WindowState *state, const List *description, List *expre
 	*state = (WindowState){.uses = list_copy_tail(description, DESCRIBES_USES),
 						   .expressions = ExecInitExprList(expressions, node),
 						   .is_backward = list_nth_int(description, DESCRIBES_BACKWARD),
-						   .is_final = !may_change((Node *) expressions, NULL),
 						   .needs_one_row = list_nth_int(description, DESCRIBES_ONE_ROW)};
+	for (int i = 0; i < list_length(expressions); i++)
+		if (expression_may_change(list_nth(expressions, i)))
+			state->changing = bms_add_member(state->changing, i);
 }
 
 /* Returns the bounds of the keys that satisfy "key operator value". */
@@ -283,8 +278,8 @@ static KeyRange bounds_of_condition(int strategy, TextArgument value)
 
 RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
 {
-	RowWindow window = {.is_backward = state->is_backward, .is_final = state->is_final};
-	bool is_limited = list_member_int(state->uses, USE_AS_ROW_COUNT);
+	RowWindow window = {.is_backward = state->is_backward};
+	bool is_limited = list_member_int(state->uses, USE_AS_ROW_COUNT) && bms_is_empty(state->changing);
 	ListCell *use;
 	ListCell *expression;
 
@@ -296,9 +291,14 @@ RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
 		if (lfirst_int(use) == USE_AS_LIST)
 			window.keys = is_null ? construct_empty_array(TEXTOID) : DatumGetArrayTypeP(value);
 		else if (lfirst_int(use) != USE_AS_ROW_COUNT)
-			window.bounds = key_range_intersect(
-				window.bounds, is_null ? (KeyRange){.end = ""}
-									   : bounds_of_condition(lfirst_int(use), sql_text_of_datum(value)));
+		{
+			KeyRange bounds = is_null ? (KeyRange){.end = ""}
+									  : bounds_of_condition(lfirst_int(use), sql_text_of_datum(value));
+
+			window.bounds = key_range_intersect(window.bounds, bounds);
+			if (!bms_is_member(list_cell_number(state->uses, use), state->changing))
+				window.fixed_bounds = key_range_intersect(window.fixed_bounds, bounds);
+		}
 		else if (is_null || DatumGetUInt64(value) > PG_INT32_MAX)
 			is_limited = false;
 		else

@@ -21,10 +21,10 @@ extern List *range_window_plan(PlannerInfo *root, const RelOptInfo *relation, co
 
 typedef struct WindowState
 {
-	const List *uses;  /* of each expression: a B-tree strategy, USE_AS_ROW_COUNT or USE_AS_LIST */
-	List *expressions; /* ExprStates */
+	const List *uses;    /* of each expression: a B-tree strategy, USE_AS_ROW_COUNT or USE_AS_LIST */
+	List *expressions;   /* ExprStates */
+	Bitmapset *changing; /* the positions of those that can have another value at a restart */
 	bool is_backward;
-	bool is_final;
 	bool needs_one_row; /* the first that passes the query's conditions */
 } WindowState;
 

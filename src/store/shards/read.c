@@ -199,6 +199,7 @@ static void send_range(const ShardRead *read, ShardReply *reply, struct shard_wr
 
 	privileges_check_range(&range);
 	kv_scan_begin(&scan, &range, GetActiveSnapshot());
+	scan.direction = read->is_backward ? BackwardScanDirection : ForwardScanDirection;
 	for (uint64 n = 0; n < read->max_rows && kv_scan_next(&scan); n++)
 	{
 		ShardKeyValue row = shard_row_of_scan(&scan);
@@ -242,6 +243,8 @@ static ShardRead decode_read(struct shard_reader *arguments)
 		keys[i] = (TextArgument){key.data, key.length};
 	}
 	read.keys = keys;
+	if ((read.is_backward = shard_reader_has_more(arguments)))
+		read.max_rows = shard_read_number(arguments);
 	shard_check_message(arguments);
 	return read;
 }
@@ -298,7 +301,7 @@ static void receive_part(struct shard_text part, void *argument)
 		row.written_at = (TimestampTz) shard_read_number(&reader);
 		shard_check_message(&reader);
 		reading->receiver(&row, reading->argument);
-		reading->read.max_rows--;
+		reading->read.max_rows -= reading->read.max_rows > 0;
 	}
 }
 
@@ -315,10 +318,13 @@ static enum shard_verdict read_from(const struct shard_member *shard, Reading *r
 
 	shard_span_write(&call.arguments, span);
 	shard_write_number(&call.arguments, read->level);
-	shard_write_number(&call.arguments, read->max_rows);
+	shard_write_number(&call.arguments, read->is_backward ? PG_UINT64_MAX : read->max_rows);
 	shard_write_number(&call.arguments, (uint64) read->n_keys);
 	for (int i = 0; i < read->n_keys; i++)
 		shard_write_text(&call.arguments, span_of_key(read, i).start);
+	/* Version 0.7.0 ignores this field, and sends the whole span. */
+	if (read->is_backward)
+		shard_write_number(&call.arguments, read->max_rows);
 	if (shard_read_verdict(shard_call(&call)) == SHARD_DONE)
 	{
 		if (call.address != NULL)
@@ -337,7 +343,7 @@ static enum shard_verdict read_from(const struct shard_member *shard, Reading *r
 	return SHARD_NOT_HERE;
 }
 
-/* Reads the leading keys that lie in one shard. */
+/* Reads the leading keys that lie in one shard, or the trailing ones if the read is backward. */
 static enum shard_verdict read_piece(ShardState *state, Reading *reading, const ShardRetry *retry)
 {
 	struct shard_span *rest = &reading->read.span;
@@ -345,23 +351,32 @@ static enum shard_verdict read_piece(ShardState *state, Reading *reading, const 
 	const char *owner = range.owner;
 	struct shard_span piece = *rest;
 	enum shard_verdict verdict;
-	bool is_last;
+	bool is_last = true;
 
-	while (!(is_last =
-				 range.span.end.data == NULL || !shard_span_contains(rest, rest->partition, range.span.end)))
+	while (range.span.end.data != NULL && shard_span_contains(rest, rest->partition, range.span.end))
 	{
 		struct shard_span next = shard_span_of_key(rest->partition, range.span.end);
 
-		if (strcmp((range = shard_map_find(&state->routes, &next)).owner, owner) != 0)
+		if (strcmp((range = shard_map_find(&state->routes, &next)).owner, owner) == 0)
+			continue;
+		is_last = false;
+		if (!reading->read.is_backward)
 		{
 			piece.end = next.start;
 			break;
 		}
+		piece.start = next.start;
+		owner = range.owner;
 	}
 	verdict = read_from(shard_directory_member(state->directory, owner), reading, &piece, retry->deadline);
 	reading->is_done = verdict == SHARD_DONE && (is_last || reading->read.max_rows == 0);
-	if (verdict == SHARD_DONE && !is_last)
-		rest->start = piece.end; /* it points into the routes, which last for the transaction */
+	if (verdict != SHARD_DONE || is_last)
+		return verdict;
+	/* The new bound points into the routes, which last for the transaction. */
+	if (reading->read.is_backward)
+		rest->end = piece.start;
+	else
+		rest->start = piece.end;
 	return verdict;
 }
 

@@ -71,6 +71,7 @@ typedef struct ShardRead
 	int n_keys;
 	ReadLevel level;
 	uint64 max_rows;
+	bool is_backward; /* max_rows counts from the end of the span */
 } ShardRead;
 
 typedef struct ShardKeyValue
@@ -94,7 +95,7 @@ extern void shard_wait_for_read(const ShardRead *read);
  * nothing, if this shard does not own them all.  Without shards, it just pushes the latest snapshot.
  */
 extern bool shard_push_snapshot(const ShardRead *read);
-/* Reads from whichever shards own the keys, and passes on the rows in key order. */
+/* Reads from whichever shards own the keys, and passes on the rows in key order.  A backward read can get more than max_rows, in any order. */
 extern void shard_read(const ShardRead *read, ShardRowReceiver receiver, void *argument);
 
 extern ShardKeyValue shard_row_of_scan(KvScan *scan);

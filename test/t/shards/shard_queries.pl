@@ -21,6 +21,9 @@ for (
 	[ "SELECT key FROM $far LIMIT 2 OFFSET 1", 'k/10001 k/10002' ],
 	[ "SELECT key FROM $far WHERE key > 'k/12000' ORDER BY key LIMIT 2", 'k/12001 k/12002' ],
 	[ "SELECT key FROM $far WHERE key <= 'k/10002' ORDER BY key DESC LIMIT 2", 'k/10002 k/10001' ],
+	[ "SELECT key FROM $far ORDER BY key DESC LIMIT 2 OFFSET 1", 'k/14998 k/14997' ],
+	[ "SELECT max(key) FROM $far", 'k/14999' ],
+	[ "SELECT key FROM generate_series(14998, 15000) AS i JOIN $far ON key = 'k/' || i WHERE key > 'k/14990'", 'k/14998 k/14999' ],
 	[ "SELECT key FROM paxos_history(prefix => 'k/', partition => 'far') LIMIT 2", 'k/10000 k/10001' ],
 	[ "SELECT key FROM paxos_as_of_time(now(), prefix => 'k/', partition => 'far') ORDER BY key LIMIT 1 OFFSET 1", 'k/10001' ],
 	[ "SELECT kind, key, seen FROM paxos_watch(NULL, 'k/', partition => 'far') LIMIT 2", 'clear|| put|k/10000|' ],
@@ -31,6 +34,37 @@ for (
 is($first->query(1, "SELECT key FROM $far WHERE key LIKE '%999' LIMIT 1"), 'k/10999', 'a LIMIT counts only the rows that pass a filter');
 is($first->query(1, "SELECT string_agg((SELECT max(key) FROM $far WHERE key < k), ' ') FROM unnest('{k/10002,k/14000}'::text[]) AS k"),
 	'k/10001 k/13999', 'a subquery gets the rows for each of its bounds');
+
+$store->query('a', q{
+	SELECT paxos_batch(array_agg('k/' || 10000 + i), array_agg(repeat('v', 100)), 'split') FROM generate_series(0, 999) AS i;
+	SELECT paxos_split('k/' || 10000 + i * 100, 'split') FROM generate_series(1, 9) AS i;
+	SELECT paxos_move_range('b', 'split', 'k/' || 10000 + i * 100) FROM unnest('{1,3,4,6,9}'::int[]) AS i;
+	SELECT paxos_batch(array_agg('k/' || 10000 + i), array_agg(repeat('v', 100)), 'own') FROM generate_series(0, 999) AS i;
+	CREATE TABLE plain AS SELECT key FROM paxos_prefix('k/', partition => 'split');
+	CREATE TABLE wanted AS SELECT 'k/' || 9990 + i * 7 || repeat('x', i % 2) AS k FROM generate_series(0, 150) AS i UNION SELECT NULL;
+	ANALYZE wanted});
+my $split = q{paxos_prefix('k/', partition => 'split')};
+for my $query (
+	'SELECT key FROM %s ORDER BY key DESC',
+	'SELECT key FROM %s ORDER BY key DESC LIMIT 150 OFFSET 100',
+	q{SELECT key FROM %s WHERE key < 'k/10600' AND key >= 'k/10099' ORDER BY key DESC LIMIT 600},
+	'SELECT k, key FROM wanted LEFT JOIN %s ON key = k ORDER BY k',
+	'SELECT k, (SELECT max(key) FROM %s WHERE key < k) FROM wanted ORDER BY k',
+	q{SELECT k, ARRAY(SELECT key FROM %s WHERE key >= k AND key < 'k/10900' ORDER BY key LIMIT 2) FROM wanted ORDER BY k})
+{
+	my $expected = $first->query(1, sprintf($query, 'plain'));
+	is($first->query(1, "SET work_mem = '$_'; " . sprintf($query, $split)), $expected, "$query, across shards and in $_") for '64kB', '4MB';
+}
+
+my $forwarded = 'SELECT forwarded_calls FROM paxoskv.stat_shard';
+my ($before, $last, $after) = split /\n/, $first->query(1, "$forwarded; SELECT max(key) FROM $split; $forwarded");
+is("$last " . ($after - $before), 'k/10999 1', 'the last key takes one call, however many ranges precede it');
+
+for my $partition ('own', 'far')
+{
+	my $plan = $first->query(1, "EXPLAIN (ANALYZE, COSTS OFF, TIMING OFF) SELECT FROM wanted JOIN paxos_prefix('k/', partition => '$partition') ON key = k");
+	like($plan, qr/Custom Scan .*rows=[01][. ]\S* ?loops=152\)\n.*Filter: .*\n(?!.*Removed)/, "a join looks up its keys in partition \"$partition\"");
+}
 
 # Once the other nodes are paused, only a get that needs no round trip can finish.
 my ($session, $gate) = map { $first->patient_client(1) } 1, 2;

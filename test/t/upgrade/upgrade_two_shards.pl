@@ -51,6 +51,10 @@ sub work
 			is($store->query($_, "SELECT kind, key FROM paxos_watch(NULL, 'k', partition => 'in $name') LIMIT 2"), "clear|\nput|k", "shard $_ lists keys with a LIMIT")
 			  for $store->names;
 
+			is($store->query($_, "SELECT key FROM paxos_range(partition => 'split') ORDER BY key DESC LIMIT 4") =~ tr/\n//dr,
+				'6543', "shard $_ reads the last keys of a split partition")
+			  for $store->names;
+
 			my @states = map { $store->shard($name)->answer(1, "SET ROLE app; SELECT paxos_put('$_', 'x', 'config')")->{state} }
 			  qw(app/1 other app/2);
 			is("@states", '00000 42501 53400', "the grant and the quota apply through shard $name");
@@ -64,6 +68,9 @@ $store->query(
 	'a', q{
 	SELECT paxos_move_range('b', 'in b');
 	SELECT paxos_move_range('b', 'config');
+	SELECT paxos_batch('{1,2,3,4,5,6}', '{1,2,3,4,5,6}', 'split');
+	SELECT paxos_split('4', 'split');
+	SELECT paxos_move_range('b', 'split', '4');
 	SELECT paxos_restrict('config');
 	SELECT paxos_grant('app', 'read, write', 'config', 'app/');
 	SELECT paxos_set_quota('config', max_keys => 1)});
