@@ -64,23 +64,31 @@ static bool is_sent_as_text(Oid type)
 	return type == ANYELEMENTOID || type == CHAROID;
 }
 
+/* Nearly all columns are text or bigint, and looking up their I/O functions for each value would cost more than reading the rows. */
 static void write_value(struct shard_writer *writer, Oid type, Datum value, bool is_null)
 {
+	char digits[MAXINT8LEN + 1];
 	bool is_varlena;
 	Oid output;
 
 	shard_write_number(writer, !is_null);
 	if (is_null)
 		return;
-	if (type == INTERVALOID)
+	if (type == TEXTOID || type == INTERVALOID)
 	{
-		const bytea *bytes = DatumGetByteaP(DirectFunctionCall1(interval_send, value));
+		const bytea *bytes =
+			DatumGetByteaPP(type == TEXTOID ? value : DirectFunctionCall1(interval_send, value));
 
-		shard_write_text(writer, (struct shard_text){VARDATA(bytes), VARSIZE(bytes) - VARHDRSZ});
-		return;
+		shard_write_text(writer, (struct shard_text){VARDATA_ANY(bytes), VARSIZE_ANY_EXHDR(bytes)});
 	}
-	getTypeOutputInfo(type == TIMESTAMPTZOID ? INT8OID : type, &output, &is_varlena);
-	shard_write_string(writer, OidOutputFunctionCall(output, value));
+	else if (type == INT8OID || type == TIMESTAMPTZOID)
+		shard_write_text(writer,
+						 (struct shard_text){digits, (uint32) pg_lltoa(DatumGetInt64(value), digits)});
+	else
+	{
+		getTypeOutputInfo(type, &output, &is_varlena);
+		shard_write_string(writer, OidOutputFunctionCall(output, value));
+	}
 }
 
 static Datum read_value(struct shard_reader *reader, Oid type, bool *is_null)
@@ -101,14 +109,22 @@ static Datum read_value(struct shard_reader *reader, Oid type, bool *is_null)
 								   Int32GetDatum(-1));
 	}
 	(void) pg_verify_mbstr(PG_UTF8, text.data, (int) text.length, false);
-	getTypeInputInfo(type == TIMESTAMPTZOID ? INT8OID : type, &input, &parameter);
+	if (type == TEXTOID)
+		return PointerGetDatum(cstring_to_text_with_len(text.data, (int) text.length));
+	if (type == INT8OID || type == TIMESTAMPTZOID)
+		return Int64GetDatum(pg_strtoint64(shard_text_copy(text)));
+	getTypeInputInfo(type, &input, &parameter);
 	return OidInputFunctionCall(input, shard_text_copy(text), parameter, -1);
 }
 
 /* ---------------------------------------------------------------- calling a function */
 
+/* The tuplestore can spill, so nothing else may grow with the number of rows. */
 static void receive_row(struct shard_text part, void *argument)
 {
+	MemoryContext memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv forwarded row", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(memory);
 	struct shard_reader reader = shard_reader_of(part);
 	const ReturnSetInfo *result = argument;
 	Datum values[FUNC_MAX_ARGS];
@@ -117,6 +133,8 @@ static void receive_row(struct shard_text part, void *argument)
 	for (int i = 0; i < result->setDesc->natts; i++)
 		values[i] = read_value(&reader, TupleDescAttr(result->setDesc, i)->atttypid, &nulls[i]);
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(memory);
 }
 
 /* A set-returning function must have set up its result. */
