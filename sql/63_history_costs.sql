@@ -31,13 +31,13 @@ INSERT INTO queries VALUES
 	(false, $$SELECT ARRAY(SELECT key FROM %s LIMIT 1 OFFSET n) FROM generate_series(1, 3) AS n$$),
 	(false, $$SELECT (SELECT count(*) FROM %1$s), key FROM %1$s LIMIT 1$$);
 
--- This lists the queries that are wrong or expensive.  The dates of a history depend on all its keys, so those calls only have to save something.
+-- This lists the queries that are wrong or expensive.  A call that needs dates looks for new changes of each key that has a record.
 SELECT query, left(call, 16) AS call
 FROM queries, (VALUES
 		(format($$paxos_as_of(%s, prefix => 'h/')$$, :revision), 30),
 		($$paxos_watch(NULL, 'h/')$$, 30),
-		(format($$paxos_as_of_time(%L, prefix => 'h/')$$, :'moment'), 6100),
-		($$paxos_history(prefix => 'h/')$$, 6100)) AS calls (call, max_entries),
+		(format($$paxos_as_of_time(%L, prefix => 'h/')$$, :'moment'), 3100),
+		($$paxos_history(prefix => 'h/')$$, 3100)) AS calls (call, max_entries),
 	pg_temp.run('WITH whole AS MATERIALIZED (SELECT * FROM ' || call || ') ' || format(query, 'whole')) AS whole,
 	pg_temp.run(format(query, call)) AS limited
 WHERE limited.answer IS DISTINCT FROM whole.answer OR is_cheap AND limited.entries > max_entries;
@@ -46,3 +46,13 @@ SELECT answer, entries < 30 AS is_cheap
 FROM pg_temp.run(format($$SELECT key FROM paxos_as_of(%s, prefix => 'h/') ORDER BY key LIMIT 2$$, :revision));
 
 SELECT paxos_keep_history('h/', NULL) > 0 AS dropped, paxos_delete_prefix('h/');
+
+-- Once the dates are known, keys that have not changed since the history began cost nothing.
+SELECT paxos_batch(array_agg('idle/' || 1000 + i), array_agg('old'::text)) > 0 AS written FROM generate_series(0, 999) AS i;
+SELECT paxos_keep_history('idle/', '1 hour') AS revision, clock_timestamp() AS moment \gset
+SELECT count(*) FROM paxos_history(prefix => 'idle/');
+SELECT paxos_put('idle/1001', 'new') > 0 AS written;
+SELECT answer, entries < 30 AS is_cheap
+FROM unnest(ARRAY[:'moment', clock_timestamp()]) AS moment,
+	pg_temp.run(format($$SELECT value FROM paxos_as_of_time(%L, prefix => 'idle/') LIMIT 2$$, moment));
+SELECT paxos_keep_history('idle/', NULL) > 0 AS dropped, paxos_delete_prefix('idle/');

@@ -95,27 +95,47 @@ static bool add_change(const KeyChange *change, void *argument)
 
 /*
  * The stored dates of the keys that this session has read last.  Those after the floor never change, and reading them takes a walk over all
- * versions.
+ * versions.  The earlier ones last until a trim rewrites the floor.
  */
 static struct
 {
 	char *subject;
 	DatedRevision *items;
 	int64 n;
+	uint64 floor_revision; /* see lasting_floor() */
+	uint64 last_settled;
+	uint64 last_unrecorded;
 } known;
 
-/* Appends the known dates after the revision.  Returns the last revision that needs no walk. */
-static uint64 add_known(HistoryDates *dates, uint64 after)
+/* Returns the revision of the floor's row, or 0 if its date is in the future, because more changes can then become settled. */
+static uint64 lasting_floor(const HistoryDates *dates)
 {
+	return dates->floor_date <= dates->now ? dates->kept->floor_revision : 0;
+}
+
+/* Begins with the known dates, and reads those through the floor again if they may have changed.  Returns the last revision that needs no walk. */
+static uint64 add_known(HistoryDates *dates, const KeyRange *keys)
+{
+	uint64 floor = Max(dates->kept->floor, dates->kept->create_revision);
 	int64 first = 0;
 
-	while (first < known.n && known.items[first].revision <= after)
-		first++;
+	if (known.floor_revision != 0 && known.floor_revision == lasting_floor(dates))
+	{
+		dates->last_settled = known.last_settled;
+		dates->last_unrecorded = known.last_unrecorded;
+	}
+	else
+	{
+		history_walk(keys, 0, floor, ALL_KEYS, add_change, dates);
+		sort_and_merge(dates);
+		while (first < known.n && known.items[first].revision <= floor)
+			first++;
+	}
 	dates->capacity += known.n - first;
 	dates->items = repalloc_huge(dates->items, dates->capacity * sizeof(DatedRevision));
 	memcpy(dates->items + dates->n, known.items + first, (known.n - first) * sizeof(DatedRevision));
 	dates->n_sorted = dates->n += known.n - first;
-	return first < known.n ? known.items[known.n - 1].revision : after;
+	return known.n > 0 ? Max(known.items[known.n - 1].revision, floor) : floor;
 }
 
 static void remember(const HistoryDates *dates, const char *subject)
@@ -127,6 +147,9 @@ static void remember(const HistoryDates *dates, const char *subject)
 	known.subject = NULL;
 	MemoryContextReset(memory);
 	known.n = dates->n;
+	known.floor_revision = lasting_floor(dates);
+	known.last_settled = dates->last_settled;
+	known.last_unrecorded = dates->last_unrecorded;
 	known.items = memcpy(MemoryContextAllocHuge(memory, known.n * sizeof(DatedRevision)), dates->items,
 						 known.n * sizeof(DatedRevision));
 	known.subject = MemoryContextStrdup(memory, subject);
@@ -139,18 +162,14 @@ static void remember(const HistoryDates *dates, const char *subject)
 static void read_stored_dates(HistoryDates *dates, const KeyRange *keys)
 {
 	KeyRange records = history_records_range(keys);
-	uint64 floor = Max(dates->kept->floor, dates->kept->create_revision);
-	const char *subject = psprintf(UINT64_FORMAT " " INT64_FORMAT " %u %s%s", dates->kept->create_revision,
-								   dates->start.date, records.start_length, records.start, records.end);
-	uint64 from = 0;
+	const char *subject =
+		psprintf(UINT64_FORMAT " " INT64_FORMAT " %d %u %s%s", dates->kept->create_revision,
+				 dates->start.date, dates->is_one_key, records.start_length, records.start, records.end);
 
 	if (known.subject != NULL && strcmp(known.subject, subject) == 0)
-	{
-		history_walk(keys, 0, floor, ALL_KEYS, add_change, dates);
-		sort_and_merge(dates);
-		from = add_known(dates, floor);
-	}
-	history_walk(keys, from, HISTORY_END, ALL_KEYS, add_change, dates);
+		history_walk(keys, add_known(dates, keys), HISTORY_END, RECORDED_KEYS, add_change, dates);
+	else
+		history_walk(keys, 0, HISTORY_END, ALL_KEYS, add_change, dates);
 	sort_and_merge(dates);
 	remember(dates, subject);
 }

@@ -120,8 +120,8 @@ subtest 'what a history costs' => sub {
 	on('a', q{
 		SELECT paxos_batch(array_agg('idle/' || i), array_agg(''::text), 'large') FROM generate_series(1, 2000) AS i;
 		SELECT paxos_keep_history('', '1 day', 'large');
-		SELECT paxos_move_range('b', 'large');
-		SELECT count(paxos_put('busy', i, 'large')) FROM generate_series(1, 300) AS i});
+		SELECT count(paxos_put('busy', i, 'large')) FROM generate_series(1, 300) AS i;
+		SELECT paxos_move_range('b', 'large')});
 	my $after = on('b', 'SELECT paxos_sync()');
 	on('b', q{SELECT paxos_put('idle/7', 'new', 'large')});
 	$shard->stop(1);
