@@ -65,6 +65,9 @@ for my $partition ('own', 'far')
 	my $plan = $first->query(1, "EXPLAIN (ANALYZE, COSTS OFF, TIMING OFF) SELECT FROM wanted JOIN paxos_prefix('k/', partition => '$partition') ON key = k");
 	like($plan, qr/Custom Scan .*rows=[01][. ]\S* ?loops=152\)\n.*Filter: .*\n(?!.*Removed)/, "a join looks up its keys in partition \"$partition\"");
 }
+my $lookups = "SELECT FROM generate_series(14900, 14999) AS i JOIN $far ON key = 'k/' || i";
+my ($blocks) = $first->query(1, "SET work_mem = '64kB'; EXPLAIN (ANALYZE, BUFFERS) $lookups") =~ /temp read=(\d+)/;
+cmp_ok($blocks, '<', 500, 'each lookup reads only a part of the fetched rows');
 
 # Once the other nodes are paused, only a get that needs no round trip can finish.
 my ($session, $gate) = map { $first->patient_client(1) } 1, 2;
