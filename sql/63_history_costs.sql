@@ -26,7 +26,7 @@ INSERT INTO queries VALUES
 	(false, $$SELECT count(*) FROM %s LIMIT 1$$),
 	(false, $$SELECT key FROM %s ORDER BY key DESC LIMIT 3$$),
 	(false, $$SELECT key FROM %s ORDER BY reverse(key) LIMIT 3$$),
-	(false, $$SELECT key FROM %s ORDER BY revision > 0 FETCH FIRST 2 ROWS WITH TIES$$),
+	(false, $$SELECT key FROM %s ORDER BY 1 + 1 FETCH FIRST 2 ROWS WITH TIES$$),
 	(false, $$SELECT ARRAY(SELECT key FROM %s LIMIT n) FROM generate_series(1, 3) AS n$$),
 	(false, $$SELECT ARRAY(SELECT key FROM %s LIMIT 1 OFFSET n) FROM generate_series(1, 3) AS n$$),
 	(false, $$SELECT (SELECT count(*) FROM %1$s), key FROM %1$s LIMIT 1$$);
