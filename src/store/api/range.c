@@ -129,8 +129,8 @@ RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query, RowW
 	/* Each own write may hide one of the rows that another shard sends. */
 	if (max_rows != PG_UINT64_MAX)
 		max_rows += list_length(scan->own_writes);
-	read = (ShardRead){shard_span_of_range(&range), query->keys, query->n_keys, query->level, max_rows,
-					   window.is_backward};
+	read = (ShardRead){shard_span_of_range(&range), query->keys,      query->n_keys, query->level, max_rows,
+					   window.is_backward,          window.fixed_keys};
 	if (!shard_read_seems_local(&read) || !begin_here(scan, &read))
 		scan->fetched = fetched_rows_read(&read);
 	row_scan_restart(scan, window);

@@ -36,8 +36,10 @@ typedef struct RowWindow
 	KeyRange bounds; /* its partition is not set, and either bound can be NULL */
 	ArrayType *keys; /* of text; NULL either at every restart or at none */
 	bool is_backward;
-	KeyRange fixed_bounds; /* those that hold at every restart */
-	uint64 max_rows;       /* of the rows within those */
+	/* The part of those conditions that is the same at every restart. */
+	KeyRange fixed_bounds;
+	ArrayType *fixed_keys;
+	uint64 max_rows; /* of the rows within fixed_bounds */
 } RowWindow;
 
 #define WHOLE_WINDOW ((RowWindow){.max_rows = PG_UINT64_MAX})

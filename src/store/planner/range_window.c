@@ -220,7 +220,7 @@ List *range_window_plan(PlannerInfo *root, const RelOptInfo *relation, const Lis
 		Node *value;
 		int strategy = find_bound(relation, lfirst(cell), &value);
 
-		/* A list counts as a filter, because other shards and the transaction's own writes go by the bounds alone. */
+		/* A list counts as a filter, because shards of 0.7.0 and the transaction's own writes go by the bounds alone. */
 		has_filter |= strategy == 0;
 		if (strategy == 0 && (value = find_list(relation, lfirst(cell))) == NULL)
 			continue;
@@ -285,18 +285,23 @@ RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
 
 	forboth(use, state->uses, expression, state->expressions)
 	{
+		bool is_fixed = !bms_is_member(list_cell_number(state->uses, use), state->changing);
 		bool is_null;
 		Datum value = ExecEvalExpr(lfirst(expression), context, &is_null);
 
 		if (lfirst_int(use) == USE_AS_LIST)
+		{
 			window.keys = is_null ? construct_empty_array(TEXTOID) : DatumGetArrayTypeP(value);
+			if (is_fixed)
+				window.fixed_keys = window.keys;
+		}
 		else if (lfirst_int(use) != USE_AS_ROW_COUNT)
 		{
 			KeyRange bounds = is_null ? (KeyRange){.end = ""}
 									  : bounds_of_condition(lfirst_int(use), sql_text_of_datum(value));
 
 			window.bounds = key_range_intersect(window.bounds, bounds);
-			if (!bms_is_member(list_cell_number(state->uses, use), state->changing))
+			if (is_fixed)
 				window.fixed_bounds = key_range_intersect(window.fixed_bounds, bounds);
 		}
 		else if (is_null || DatumGetUInt64(value) > PG_INT32_MAX)

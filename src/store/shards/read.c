@@ -4,8 +4,10 @@
 #include "postgres.h"
 
 #include "access/table.h"
+#include "catalog/pg_type_d.h"
 #include "lib/qunique.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -198,7 +200,7 @@ static void send_range(const ShardRead *read, ShardReply *reply, struct shard_wr
 	KvScan scan;
 
 	privileges_check_range(&range);
-	kv_scan_begin(&scan, &range, GetActiveSnapshot());
+	kv_scan_begin_listed(&scan, &range, read->filter, GetActiveSnapshot());
 	scan.direction = read->is_backward ? BackwardScanDirection : ForwardScanDirection;
 	for (uint64 n = 0; n < read->max_rows && kv_scan_next(&scan); n++)
 	{
@@ -227,6 +229,21 @@ static void send_keys(const ShardRead *read, Relation table, ShardReply *reply, 
 	lookup_end(&lookup);
 }
 
+static void decode_hints(struct shard_reader *arguments, ShardRead *read)
+{
+	ArrayBuildState *filter;
+
+	read->is_backward = shard_read_number(arguments) != 0;
+	read->max_rows = shard_read_number(arguments);
+	if (shard_read_number(arguments) == 0)
+		return;
+	filter = initArrayResult(TEXTOID, CurrentMemoryContext, false);
+	while (shard_reader_has_more(arguments))
+		accumArrayResult(filter, CStringGetTextDatum(shard_read_string(arguments)), false, TEXTOID,
+						 CurrentMemoryContext);
+	read->filter = DatumGetArrayTypeP(makeArrayResult(filter, CurrentMemoryContext));
+}
+
 static ShardRead decode_read(struct shard_reader *arguments)
 {
 	ShardRead read = {.span = shard_span_read(arguments)};
@@ -243,8 +260,8 @@ static ShardRead decode_read(struct shard_reader *arguments)
 		keys[i] = (TextArgument){key.data, key.length};
 	}
 	read.keys = keys;
-	if ((read.is_backward = shard_reader_has_more(arguments)))
-		read.max_rows = shard_read_number(arguments);
+	if (shard_reader_has_more(arguments))
+		decode_hints(arguments, &read);
 	shard_check_message(arguments);
 	return read;
 }
@@ -305,6 +322,25 @@ static void receive_part(struct shard_text part, void *argument)
 	}
 }
 
+/* These fields only save work.  Version 0.7.0 ignores them, and sends the whole span in ascending order. */
+static void encode_hints(struct shard_writer *arguments, const ShardRead *read)
+{
+	ArrayIterator keys;
+	bool is_null;
+	Datum key;
+
+	shard_write_number(arguments, read->is_backward);
+	shard_write_number(arguments, read->max_rows);
+	shard_write_number(arguments, read->filter != NULL);
+	if (read->filter == NULL)
+		return;
+	keys = array_create_iterator(read->filter, 0, NULL);
+	while (array_iterate(keys, &key, &is_null))
+		if (!is_null)
+			shard_write_string(arguments, TextDatumGetCString(key));
+	array_free_iterator(keys);
+}
+
 static enum shard_verdict read_from(const struct shard_member *shard, Reading *reading,
 									const struct shard_span *span, uint64 deadline)
 {
@@ -322,9 +358,8 @@ static enum shard_verdict read_from(const struct shard_member *shard, Reading *r
 	shard_write_number(&call.arguments, (uint64) read->n_keys);
 	for (int i = 0; i < read->n_keys; i++)
 		shard_write_text(&call.arguments, span_of_key(read, i).start);
-	/* Version 0.7.0 ignores this field, and sends the whole span. */
-	if (read->is_backward)
-		shard_write_number(&call.arguments, read->max_rows);
+	if (read->is_backward || read->filter != NULL)
+		encode_hints(&call.arguments, read);
 	if (shard_read_verdict(shard_call(&call)) == SHARD_DONE)
 	{
 		if (call.address != NULL)

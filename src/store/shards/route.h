@@ -71,7 +71,8 @@ typedef struct ShardRead
 	int n_keys;
 	ReadLevel level;
 	uint64 max_rows;
-	bool is_backward; /* max_rows counts from the end of the span */
+	bool is_backward;  /* max_rows counts from the end of the span */
+	ArrayType *filter; /* of text, or NULL: the span's other keys may be left out */
 } ShardRead;
 
 typedef struct ShardKeyValue

@@ -23,6 +23,8 @@ for (
 	[ "SELECT key FROM $far WHERE key <= 'k/10002' ORDER BY key DESC LIMIT 2", 'k/10002 k/10001' ],
 	[ "SELECT key FROM $far ORDER BY key DESC LIMIT 2 OFFSET 1", 'k/14998 k/14997' ],
 	[ "SELECT max(key) FROM $far", 'k/14999' ],
+	[ "SELECT key FROM $far WHERE key IN ('k/14000', NULL, 'k/10001', 'k/1', 'k/14000')", 'k/10001 k/14000' ],
+	[ "SELECT count(*) FROM $far WHERE key = ANY ('{}')", '0' ],
 	[ "SELECT key FROM generate_series(14998, 15000) AS i JOIN $far ON key = 'k/' || i WHERE key > 'k/14990'", 'k/14998 k/14999' ],
 	[ "SELECT key FROM paxos_history(prefix => 'k/', partition => 'far') LIMIT 2", 'k/10000 k/10001' ],
 	[ "SELECT key FROM paxos_as_of_time(now(), prefix => 'k/', partition => 'far') ORDER BY key LIMIT 1 OFFSET 1", 'k/10001' ],
@@ -48,6 +50,8 @@ for my $query (
 	'SELECT key FROM %s ORDER BY key DESC',
 	'SELECT key FROM %s ORDER BY key DESC LIMIT 150 OFFSET 100',
 	q{SELECT key FROM %s WHERE key < 'k/10600' AND key >= 'k/10099' ORDER BY key DESC LIMIT 600},
+	q{SELECT key FROM %s WHERE key IN ('k/10000', 'k/10100', 'k/10350', 'k/10500', 'k/10999', 'l') ORDER BY key DESC LIMIT 4},
+	q{SELECT k, ARRAY(SELECT key FROM %s WHERE key = ANY (ARRAY[k, 'k/10300']) ORDER BY key) FROM wanted ORDER BY k},
 	'SELECT k, key FROM wanted LEFT JOIN %s ON key = k ORDER BY k',
 	'SELECT k, (SELECT max(key) FROM %s WHERE key < k) FROM wanted ORDER BY k',
 	q{SELECT k, ARRAY(SELECT key FROM %s WHERE key >= k AND key < 'k/10900' ORDER BY key LIMIT 2) FROM wanted ORDER BY k})

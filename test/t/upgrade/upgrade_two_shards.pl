@@ -54,6 +54,7 @@ sub work
 			is($store->query($_, "SELECT key FROM paxos_range(partition => 'split') ORDER BY key DESC LIMIT 4") =~ tr/\n//dr,
 				'6543', "shard $_ reads the last keys of a split partition")
 			  for $store->names;
+			is($store->query($name, "SELECT key FROM paxos_range(partition => 'split') WHERE key IN ('2', '5')"), "2\n5", '... and listed ones');
 
 			my @states = map { $store->shard($name)->answer(1, "SET ROLE app; SELECT paxos_put('$_', 'x', 'config')")->{state} }
 			  qw(app/1 other app/2);
