@@ -51,9 +51,10 @@ static const char originals_query[] =
 	" restart_lsn - '0/0', coalesce(confirmed_flush_lsn - '0/0', 0),"
 	" encode(pg_read_binary_file('" SNAPSHOTS "/' || translate(restart_lsn::text, '/', '-') || '.snap',"
 	" 0, 500000000, true), 'hex'), pg_current_wal_flush_lsn() - '0/0' FROM pg_replication_slots AS slot"
-	" WHERE NOT temporary AND restart_lsn IS NOT NULL AND (to_jsonb(slot) @> '{\"failover\": true}' OR"
-	" slot_type = 'physical' AND slot_name = ANY (regexp_split_to_array("
-	"lower(current_setting('paxoskv.physical_slots', true)), '[^a-z0-9_]+')))";
+	" WHERE NOT temporary AND restart_lsn IS NOT NULL AND (slot_type = 'physical' AND slot_name IN (SELECT "
+	"regexp_split_to_table("
+	"lower(current_setting('paxoskv.physical_slots', true)), '[^a-z0-9_]+')) OR"
+	" to_jsonb(slot) @> '{\"failover\": true}')";
 
 typedef struct Original
 {
@@ -398,7 +399,7 @@ static const ReplicationSlot *find_slot(const List *slots, const char *name)
 static void update_copy(const struct control *control, const char *name)
 {
 	const Original *original = (const Original *) find_slot(sample.originals, name);
-	const ReplicationSlot *copy = find_slot(slots_list(), name);
+	const ReplicationSlot *copy = slots_find(name);
 
 	if (copy != NULL && copy->active_pid != 0)
 		return;
@@ -496,11 +497,11 @@ static List *list_copies(void)
 	List *names = NIL;
 	ListCell *cell;
 
-	foreach (cell, slots_list())
+	foreach (cell, slots_list_shared())
 	{
 		ReplicationSlot *slot = lfirst(cell);
 
-		if (slots_is_shared(slot) && find_slot(sample.originals, NameStr(slot->data.name)) == NULL)
+		if (find_slot(sample.originals, NameStr(slot->data.name)) == NULL)
 			names = lappend(names, NameStr(slot->data.name));
 	}
 	foreach (cell, sample.originals)

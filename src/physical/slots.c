@@ -29,6 +29,20 @@
 
 /* ---------------------------------------------------------------- this node's slots */
 
+/* Requires ReplicationSlotControlLock.  Returns NULL for a slot that is temporary or is being created. */
+static ReplicationSlot *copy_entry(ReplicationSlot *slot)
+{
+	ReplicationSlot *copy;
+
+	if (slot == NULL || !slot->in_use)
+		return NULL;
+	copy = palloc(sizeof(*copy));
+	SpinLockAcquire(&slot->mutex);
+	*copy = *slot;
+	SpinLockRelease(&slot->mutex);
+	return copy->data.persistency == RS_PERSISTENT ? copy : NULL;
+}
+
 List *slots_list(void)
 {
 	List *slots = NIL;
@@ -36,24 +50,27 @@ List *slots_list(void)
 	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
 	for (int i = 0; i < max_replication_slots; i++)
 	{
-		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
-		ReplicationSlot *copy;
+		ReplicationSlot *copy = copy_entry(&ReplicationSlotCtl->replication_slots[i]);
 
-		if (!slot->in_use)
-			continue;
-		copy = palloc(sizeof(*copy));
-		SpinLockAcquire(&slot->mutex);
-		*copy = *slot;
-		SpinLockRelease(&slot->mutex);
-		if (copy->data.persistency == RS_PERSISTENT)
+		if (copy != NULL)
 			slots = lappend(slots, copy);
 	}
 	LWLockRelease(ReplicationSlotControlLock);
 	return slots;
 }
 
+const ReplicationSlot *slots_find(const char *name)
+{
+	const ReplicationSlot *copy;
+
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	copy = copy_entry(SearchNamedReplicationSlot(name, false));
+	LWLockRelease(ReplicationSlotControlLock);
+	return copy;
+}
+
 /* A standby copies what the primary lists, whatever its own setting.  That only tells it which of its slots were originals. */
-bool slots_is_shared(const ReplicationSlot *slot)
+static bool is_shared(const ReplicationSlot *slot, const List *physical_names)
 {
 	ListCell *cell;
 
@@ -62,10 +79,28 @@ bool slots_is_shared(const ReplicationSlot *slot)
 		return compat_slot_fails_over(slot) || (RecoveryInProgress() && compat_slot_is_synced(slot));
 	if (RecoveryInProgress() && strcmp(NameStr(slot->data.plugin), PHYSICAL_COPY_MARK) == 0)
 		return true;
-	foreach (cell, paxoskv_settings_physical_slots())
+	foreach (cell, physical_names)
 		if (strcmp(lfirst(cell), NameStr(slot->data.name)) == 0)
 			return true;
 	return false;
+}
+
+bool slots_is_shared(const ReplicationSlot *slot)
+{
+	/* For a standby's copy, the first call saves parsing the setting. */
+	return is_shared(slot, NIL) || is_shared(slot, paxoskv_settings_physical_slots());
+}
+
+List *slots_list_shared(void)
+{
+	const List *physical_names = paxoskv_settings_physical_slots();
+	List *shared = NIL;
+	ListCell *cell;
+
+	foreach (cell, slots_list())
+		if (is_shared(lfirst(cell), physical_names))
+			shared = lappend(shared, lfirst(cell));
+	return shared;
 }
 
 uint64 slots_digest(void)
@@ -73,12 +108,11 @@ uint64 slots_digest(void)
 	uint64 digest = 0;
 	ListCell *cell;
 
-	foreach (cell, slots_list())
+	foreach (cell, slots_list_shared())
 	{
 		const ReplicationSlot *slot = lfirst(cell);
 
-		if (slots_is_shared(slot) && !compat_slot_is_invalid(slot) &&
-			slot->data.restart_lsn != InvalidXLogRecPtr)
+		if (!compat_slot_is_invalid(slot) && slot->data.restart_lsn != InvalidXLogRecPtr)
 			digest += (UINT64CONST(1) << COUNT_SHIFT) +
 					  hash_combine(string_hash(NameStr(slot->data.name), NAMEDATALEN), slot->data.database);
 	}
@@ -90,11 +124,11 @@ XLogRecPtr slots_oldest_lsn(void)
 	XLogRecPtr oldest = PG_UINT64_MAX;
 	ListCell *cell;
 
-	foreach (cell, slots_list())
+	foreach (cell, slots_list_shared())
 	{
 		const ReplicationSlot *slot = lfirst(cell);
 
-		if (slots_is_shared(slot) && slot->data.restart_lsn != InvalidXLogRecPtr)
+		if (slot->data.restart_lsn != InvalidXLogRecPtr)
 			oldest = Min(oldest, slot->data.restart_lsn);
 	}
 	return oldest;

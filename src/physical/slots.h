@@ -18,6 +18,9 @@
 
 /* Returns a copy of each slot's entry in shared memory, except for temporary slots and those that are being created. */
 extern List *slots_list(void);
+extern List *slots_list_shared(void);
+/* Returns one of those copies, or NULL. */
+extern const ReplicationSlot *slots_find(const char *name);
 extern bool slots_is_shared(const ReplicationSlot *slot);
 /* Returns the number of usable shared slots in the high bits, and a hash of their names in the low ones.  Both are 0 if there are none. */
 extern uint64 slots_digest(void);
