@@ -121,10 +121,15 @@ void prepared_note_encoding(void)
 	message_encoding = pg_get_client_encoding();
 }
 
-/* The server tells us only the text of a Parse message.  Unless it has converted that, the rest of the message still surrounds it. */
+/*
+ * The server tells us only the text of a Parse message.  Unless it has converted that, the rest of the message still surrounds it.  It
+ * converts nothing to or from SQL_ASCII.
+ */
 static bool is_text_in_message(void)
 {
-	return message_encoding == GetDatabaseEncoding() && message_encoding == pg_get_client_encoding();
+	return message_encoding == pg_get_client_encoding() &&
+		   (message_encoding == GetDatabaseEncoding() || message_encoding == PG_SQL_ASCII ||
+			GetDatabaseEncoding() == PG_SQL_ASCII);
 }
 
 /* ---------------------------------------------------------------- named statements */

@@ -29,6 +29,17 @@ $cluster->change(
 	CREATE TRIGGER refuse BEFORE INSERT ON closed EXECUTE FUNCTION refuse();
 	CREATE TABLE wide (line text);
 	GRANT ALL ON ids, shape, secret, counted, closed, wide TO app});
+my $primary = $cluster->change(q{CREATE DATABASE bytes ENCODING SQL_ASCII LOCALE 'C' TEMPLATE template0});
+
+# Looking for a statement's name among all those of the session would take a second transaction.
+for my $login ([ database => 'bytes', client_encoding => 'UTF8' ], [ client_encoding => 'SQL_ASCII' ])
+{
+	my $wire = $cluster->wire($primary, @$login);
+	my $count = q{SELECT split_part(virtualxid, '/', 2) FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'virtualxid'};
+	my $before = ask($wire, $count);
+	ask($wire, parse("s$_", 'SELECT 1') . sync()) for 1 .. 100;
+	cmp_ok(ask($wire, $count) - $before, '<', 150, "a Parse does not read the other statements with @$login");
+}
 
 # ---------------------------------------------------------------- state, there and back
 
@@ -55,6 +66,11 @@ $cluster->change(
 		'LATIN1' => {
 			before => [ 'SET client_encoding = LATIN1', "SET a.b = '\xe9'", parse("\xe4", "SELECT '\xfc' || ascii('\xfc')") . sync() ],
 			after => [ 'SHOW a.b' => "\xe9", prepared("\xe4") . sync() => "\xfc252" ]
+		},
+		'a database that converts nothing' => {
+			login => { database => 'bytes', client_encoding => 'UTF8' },
+			before => [ parse($not_in_latin1, "SELECT '$not_in_latin1'") . sync() ],
+			after => [ prepared($not_in_latin1) . sync() => $not_in_latin1 ]
 		},
 		'a parameter that the client encoding lacks' => { login => { user => $not_in_latin1 }, before => ['SET client_encoding = LATIN1'], @lives },
 		'the unnamed statement' => {
