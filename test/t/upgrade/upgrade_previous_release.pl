@@ -91,7 +91,11 @@ $archiver->{handle}->signal('TERM');
 is((PaxosKV::Ctl::finish($archiver))[0], 0, 'the old archiver has run throughout the upgrade');
 $cluster->discard;
 
-is(state_of(PaxosKV::Cluster->restored($backup)), $backed_up, 'the old backup is restored');
+my $restored = PaxosKV::Cluster->restored($backup);
+is(state_of($restored), $backed_up, 'the old backup is restored');
+$restored->put(1, 'flag', 'off');
+PaxosKV::Ctl->new($restored)->run('restore', $backup, '--prefix', 'flag');
+is($restored->get(1, 'flag'), 'on', '... also in part');
 is(state_of(PaxosKV::Cluster->restored($archive)), $archived, '... and so is its archive');
 
 done_testing();
