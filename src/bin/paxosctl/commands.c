@@ -395,8 +395,8 @@ const struct command commands[] = {
 	 "of the node that received it.\n"
 	 "\n"
 	 "--partition and --prefix instead put back only those keys, in a cluster that is in\n"
-	 "use. Keys that were added there since are deleted. This runs a temporary server on\n"
-	 "this machine, in $TMPDIR.",
+	 "use. Keys that were added there since are deleted. To replay an archive's log, this\n"
+	 "runs a temporary server on this machine, in $TMPDIR.",
 	 run_restore},
 	{"archive", "DIRECTORY", 1, 1,
 	 ONE(OPTION_NAME) | ONE(OPTION_RETAIN) | ONE(OPTION_BACKUP_EVERY) | ONE(OPTION_FAST), COMPLETE_NOTHING,
