@@ -269,7 +269,7 @@ static void on_executor_finish(QueryDesc *query)
 
 static bool on_needs_fmgr(Oid function)
 {
-	session_mark_trigger(function);
+	session_note_lookup(function);
 	return next_needs_fmgr != NULL && next_needs_fmgr(function);
 }
 

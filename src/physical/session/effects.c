@@ -119,7 +119,7 @@ static bool is_confined(Oid language)
 /* Our own functions mark the session when they submit a command. */
 static bool is_in_harmless_library(HeapTuple function)
 {
-	static const char *const libraries[] = {"paxoskv", "pgcrypto", "uuid-ossp"};
+	static const char *const libraries[] = {"paxoskv", "moddatetime", "pgcrypto", "uuid-ossp"};
 	bool is_null;
 	Datum file = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_probin, &is_null);
 	bool is_found = false;
@@ -197,12 +197,13 @@ void session_watch_messages(void)
 	(void) builtin_replace("pg_logical_emit_message_bytea", emit_message);
 }
 
-/* The server announces no call of a trigger function, only that it looks one up. */
-void session_mark_trigger(Oid function)
+bool session_mark_trigger(Oid function)
 {
-	if (session_status.ticket != 0 && marked_ms == 0 && function >= FirstNormalObjectId &&
-		is_unconfined(function, true))
+	bool unconfined = function >= FirstNormalObjectId && is_unconfined(function, true);
+
+	if (unconfined)
 		session_mark();
+	return unconfined;
 }
 
 static bool knows_foreign_partitions = false;

@@ -31,9 +31,9 @@ extern void session_expect_commit(void);
 /* Whether a DO block could do anything at all. */
 extern bool session_block_is_unconfined(const DoStmt *block);
 
-/* These mark the session if necessary.  The first returns whether the function could do anything at all. */
+/* These mark the session if necessary.  The first two return whether the function could do anything at all. */
 extern bool session_mark_function(Oid function);
-extern void session_mark_trigger(Oid function);
+extern bool session_mark_trigger(Oid function);
 extern void session_mark_target(Oid relation);
 extern void session_mark_utility(const Node *statement);
 extern void session_mark_transaction(XactEvent event);

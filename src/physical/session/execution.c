@@ -137,6 +137,12 @@ void session_note_function(Oid function)
 	}
 }
 
+void session_note_lookup(Oid function)
+{
+	if (tracking.is_tracked && session_mark_trigger(function))
+		pins_set_permanent(PIN_FUNCTION);
+}
+
 void session_note_local_rows(void)
 {
 	if (tracking.is_tracked)

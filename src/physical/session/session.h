@@ -60,6 +60,8 @@ extern void session_before_utility(const PlannedStmt *plan, bool is_top_level);
 extern void session_after_utility(const QueryCompletion *completion, bool is_top_level);
 extern void session_note_prepare(const PrepareStmt *statement);
 extern void session_note_function(Oid function);
+/* The server announces no call of a trigger function, only that it looks one up. */
+extern void session_note_lookup(Oid function);
 extern void session_note_command(void);
 extern void session_xact_event(XactEvent event);
 

@@ -15,7 +15,10 @@ $cluster->change(
 	ALTER ROLE tenant SET app.tenant = 'old'; GRANT app TO deputy; ALTER ROLE deputy SET role = app;
 	CREATE UNLOGGED TABLE staging (n int);
 	CREATE TABLE routed (n int) PARTITION BY LIST (n); CREATE UNLOGGED TABLE leaf PARTITION OF routed DEFAULT;
-	GRANT ALL ON staging, routed TO app;
+	CREATE EXTENSION insert_username; CREATE EXTENSION moddatetime;
+	CREATE TABLE signed (name text); CREATE TRIGGER sign BEFORE INSERT ON signed FOR EACH ROW EXECUTE FUNCTION insert_username(name);
+	CREATE TABLE dated AS SELECT now(); CREATE TRIGGER date BEFORE UPDATE ON dated FOR EACH ROW EXECUTE FUNCTION moddatetime(now);
+	GRANT ALL ON staging, routed, signed, dated TO app;
 	CREATE EXTENSION dblink;
 	CREATE FUNCTION inlined(pid int) RETURNS bool LANGUAGE sql AS 'SELECT pg_cancel_backend(pid)'});
 $cluster->configure(1, "timezone = 'Asia/Tokyo'\ndatestyle = 'iso, dmy'\napp.site = 'one'");
@@ -35,6 +38,7 @@ my @moving = $cluster->sessions(
 		before => [ 'SET a.b = 1; RESET a.b', "SELECT set_config('a.c', '1', true)" ],
 		after => [ "SELECT current_setting('a.b') || current_setting('a.c') = ''" => 't' ]
 	},
+	'a trigger that is known to keep no state' => { before => ['UPDATE dated SET now = NULL'], after => [ 'SELECT 1' => 1 ] },
 	'rows that were rolled back, temporary or replicated' => {
 		before => [
 			'BEGIN; INSERT INTO staging VALUES (1); ROLLBACK',
@@ -51,6 +55,7 @@ my @pinned = $cluster->sessions(
 	'CREATE TABLE AS' => { before => ['CREATE UNLOGGED TABLE t<#> AS SELECT 1'], @unlogged },
 	'SET UNLOGGED' => { before => [ 'CREATE TABLE t<#> AS SELECT 1', 'ALTER TABLE t<#> SET UNLOGGED' ], @unlogged },
 	'a function of an extension' => { before => ['SELECT dblink_get_connections()'], answer => qr/^ended .*left state in its process/ },
+	'a trigger in C' => { before => ['INSERT INTO signed DEFAULT VALUES'], answer => qr/^ended .*left state in its process/ },
 	map { ($_ => { before => [$_], answer => qr/^ended .*seed/ }) } 'SELECT setseed(0.5)', 'SET seed = 0.5');
 my @ending = $cluster->sessions(
 	$all,
