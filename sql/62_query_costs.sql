@@ -82,6 +82,33 @@ WHERE pg_temp.answer(format(query, source)) IS DISTINCT FROM pg_temp.answer(form
 SELECT pg_temp.answer(query), pg_temp.pages(query) < 80 AS is_cheap
 FROM format($$SELECT key FROM paxoskv.data WHERE key ~>=~ 'q/110000' AND key ~<~ 'q/110001' OR key ~>~ 'q/b' ORDER BY key$$) AS query;
 
+-- A lookup leaves a list to the filter, because the index would sort that for each row.
+DO $$
+DECLARE
+	plan jsonb;
+BEGIN
+	EXPLAIN (ANALYZE, FORMAT JSON)
+	SELECT (SELECT value FROM by_prefix WHERE key = flag AND key IN ('q/a', 'q/B')) FROM orders WHERE id < 10 INTO plan;
+	RAISE NOTICE 'discarded by each lookup: %',
+		jsonb_path_query_first(plan, '$.** ? (@."Node Type" == "Custom Scan")."Rows Removed by Filter"');
+END
+$$;
+
+-- Partition pruning can call a function before its query has a plan state.
+CREATE TEMP TABLE pruned (n integer) PARTITION BY LIST (n);
+CREATE TEMP TABLE pruned_1 PARTITION OF pruned FOR VALUES IN (1);
+CREATE TEMP TABLE pruned_2 PARTITION OF pruned FOR VALUES IN (2);
+CREATE FUNCTION pg_temp.stream() RETURNS integer LANGUAGE sql
+	AS $$WITH late AS (INSERT INTO plain SELECT key FROM paxos_watch_stream(max_wait => '0')) SELECT 1$$;
+CREATE FUNCTION pg_temp.pruning() RETURNS integer STABLE LANGUAGE plpgsql
+	AS $$BEGIN RETURN CASE WHEN current_setting('my.is_planned', true) = 'on' THEN pg_temp.stream() ELSE 1 END; END$$;
+PREPARE prune AS SELECT * FROM pruned WHERE n = pg_temp.pruning();
+EXECUTE prune;
+SET my.is_planned = on;
+\set VERBOSITY sqlstate
+EXECUTE prune;
+\set VERBOSITY default
+
 -- A window function gets the rows in ascending order.
 SELECT key, row_number() OVER () FROM paxos_range('q/110000', 'q/110002') ORDER BY key DESC;
 

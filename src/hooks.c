@@ -145,7 +145,7 @@ static bool on_relation_stats(PlannerInfo *root, RangeTblEntry *entry, AttrNumbe
 static pg_noinline void start_executor(QueryDesc *query, int flags)
 {
 	bool was_parallel = session_starts_parallel_plan;
-	QueryRun run = {.query = query, .outer = query_run};
+	QueryRun run = {.query = query, .outer = query_stack};
 
 	session_starts_parallel_plan |=
 		query->plannedstmt->parallelModeNeeded && !(flags & EXEC_FLAG_EXPLAIN_ONLY);
@@ -154,12 +154,12 @@ static pg_noinline void start_executor(QueryDesc *query, int flags)
 		physical_before_executor(query->plannedstmt, flags);
 		if (query->plannedstmt->resultRelations != NIL && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
 			local_effects_note_statement(true);
-		query_run = &run;
+		query_stack = &run;
 		next_executor_start(query, flags);
 	}
 	PG_FINALLY();
 	{
-		query_run = run.outer;
+		query_stack = run.outer;
 		session_starts_parallel_plan = was_parallel;
 	}
 	PG_END_TRY();
@@ -205,12 +205,12 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	uint64 applied = client_commands_applied();
 	MemoryContext context = CurrentMemoryContext;
 	QueryRun run = {
-		.query = query, .max_rows = count, .memory = query->estate->es_query_cxt, .outer = query_run};
+		.query = query, .max_rows = count, .memory = query->estate->es_query_cxt, .outer = query_stack};
 
 	if (statement_nesting == 0 && ActivePortal != NULL)
 		late_errors_resume(query->estate->es_query_cxt);
 	statement_nesting++;
-	query_run = &run;
+	query_stack = &run;
 	PG_TRY();
 	{
 		if (plain_reads_has_own_snapshot(query))
@@ -221,14 +221,14 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	}
 	PG_CATCH();
 	{
-		query_run = run.outer;
+		query_stack = run.outer;
 		statement_nesting--;
 		storage_note_caught_error(context);
 		correct_cancel(applied, context);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	query_run = run.outer;
+	query_stack = run.outer;
 	statement_nesting--;
 	session_note_query(query);
 	if (statement_nesting == 0 && query->operation == CMD_SELECT)

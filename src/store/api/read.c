@@ -123,8 +123,8 @@ static MemoryContext enter_call_site(FmgrInfo *function)
 {
 	if (function == NULL)
 		return NULL;
-	if (function->fn_extra == NULL && query_run != NULL)
-		query_run->read_index = 0;
+	if (function->fn_extra == NULL && running_query() != NULL)
+		running_query()->read_index = 0;
 	function->fn_extra = function;
 	return function->fn_mcxt;
 }

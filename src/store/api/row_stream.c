@@ -53,7 +53,8 @@ RowStream row_stream_begin(FunctionCallInfo fcinfo)
 	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	const char *name = get_func_name(fcinfo->flinfo->fn_oid);
 
-	if (query_run == NULL || !is_whole_plan(query_run->query, result) || !goes_to_client(query_run))
+	if (running_query() == NULL || !is_whole_plan(running_query()->query, result) ||
+		!goes_to_client(running_query()))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("%s() must send its rows directly to the client", name),
@@ -66,7 +67,7 @@ RowStream row_stream_begin(FunctionCallInfo fcinfo)
 				 errmsg("%s() cannot run in a transaction that has used a table or has an open cursor", name),
 				 errdetail("Its locks or its snapshot would be held for as long as the stream lasts."),
 				 errhint("Commit first, and pass any values from tables as parameters.")));
-	return (RowStream){fcinfo->flinfo->fn_oid, result->setResult, query_run->query};
+	return (RowStream){fcinfo->flinfo->fn_oid, result->setResult, running_query()->query};
 }
 
 void row_stream_check(const RowStream *stream)

@@ -95,7 +95,7 @@ static bool add_change(const KeyChange *change, void *argument)
 
 /*
  * The stored dates of the keys that this session has read last.  Those after the floor never change, and reading them takes a walk over all
- * versions.  The earlier ones last until a trim rewrites the floor.
+ * versions.  Those up to the floor stay valid until the history is trimmed.
  */
 static struct
 {

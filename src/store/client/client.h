@@ -123,7 +123,13 @@ typedef struct QueryRun
 } QueryRun;
 
 /* The innermost one, or NULL.  It is set by hooks.c. */
-extern QueryRun *query_run;
+extern QueryRun *query_stack;
+
+/* The same, but NULL if that query is still starting, and so has no plan state yet. */
+static inline QueryRun *running_query(void)
+{
+	return query_stack != NULL && query_stack->memory != NULL ? query_stack : NULL;
+}
 
 /*
  * As client_wait_for_read(), for a read of one key, which need not wait for all writes to other keys (Q9, R6).  "call_site" is the

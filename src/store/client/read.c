@@ -21,7 +21,7 @@
 /* R6: each read fetches the entries that it passes, so it must not burden the consensus worker with a large backlog. */
 #define PASSED_BYTES_MAX (1 << 20)
 
-QueryRun *query_run = NULL;
+QueryRun *query_stack = NULL;
 
 /* What a read has to see. */
 typedef struct Wanted
@@ -245,7 +245,7 @@ static bool is_users_partition(const char *partition, uint32 length)
 
 static bool may_share_index(ReadLevel level, MemoryContext call_site)
 {
-	return query_run != NULL && query_run->memory == call_site && level == READ_LINEARIZABLE;
+	return running_query() != NULL && running_query()->memory == call_site && level == READ_LINEARIZABLE;
 }
 
 void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key, MemoryContext call_site)
@@ -254,7 +254,7 @@ void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument k
 	struct key_range keys = {partition.data, partition.length, key.data, key.length, end, key.length + 1};
 	Wanted wanted = {.level = client_await_standby(level),
 					 .bucket = ANY_KEY,
-					 .run = may_share_index(level, call_site) ? query_run : NULL};
+					 .run = may_share_index(level, call_site) ? running_query() : NULL};
 
 	if (is_users_partition(partition.data, partition.length) && key.length < sizeof(end))
 	{

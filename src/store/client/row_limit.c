@@ -68,9 +68,8 @@ uint64 row_limit_of_call(FunctionCallInfo fcinfo, AttrNumber key_column)
 	LimitSearch search = {((ReturnSetInfo *) fcinfo->resultinfo)->econtext, key_column, NULL};
 	const Limit *plan;
 
-	/* A query that is still starting has no plan state yet. */
-	if (query_run == NULL || query_run->query->planstate == NULL ||
-		!find_limit(query_run->query->planstate, &search) || search.found->noCount)
+	if (running_query() == NULL || !find_limit(running_query()->query->planstate, &search) ||
+		search.found->noCount)
 		return PG_UINT64_MAX;
 	plan = (const Limit *) search.found->ps.plan;
 	/* A repeated scan gets the same rows without another call, even if its limit has risen. */

@@ -12,8 +12,8 @@
 #include "store/shared/settings.h"
 
 /*
- * A busy worker refreshes its status in only so many passes of each period, and then has to wake up once more when the period ends.
- * The passes of one heartbeat or command stay within that number, so an idle worker does not.
+ * The worker refreshes its status at most REFRESH_PASSES times in REFRESH_MS.  If it skips a refresh, it must wake up later to make up for
+ * that.  A single heartbeat or command needs fewer passes, so an idle worker is spared those wakeups.
  */
 #define REFRESH_MS 20
 #define REFRESH_PASSES 6

@@ -421,13 +421,13 @@ static void begin_keys(KvScan *walk, const char *lease)
 
 static bool may_write_lock(TextArgument name)
 {
-	return name.length == 0 || !privileges_are_limited(PRIVILEGE_WRITE) ||
+	return name.length == 0 ||
 		   privileges_allow_key(PRIVILEGE_WRITE, (TextArgument){LOCKS_PARTITION, strlen(LOCKS_PARTITION)},
 								name);
 }
 
 /* The lease may have been closed since it was looked up, and the row that says so is nobody's key. */
-static bool may_write_attached_keys(const Lease *lease, bool may_write_any)
+static bool may_write_attached_keys(const Lease *lease)
 {
 	TextArgument partition;
 	TextArgument key;
@@ -441,11 +441,27 @@ static bool may_write_attached_keys(const Lease *lease, bool may_write_any)
 		may_write = !parse_attachment(&row, &partition, &key) ||
 					(is_leases_partition(partition.data, partition.length)
 						 ? may_write_lock(lock_of_attachment(partition, key))
-						 : may_write_any && privileges_allow_key(PRIVILEGE_WRITE, partition, key)) ||
+						 : privileges_allow_key(PRIVILEGE_WRITE, partition, key)) ||
 					!read_attachment(&row, &partition, &key);
 	kv_scan_end(&walk);
 	PopActiveSnapshot();
 	return may_write;
+}
+
+static bool has_users_keys(const Lease *lease)
+{
+	TextArgument partition;
+	TextArgument key;
+	KvScan walk;
+	LeaseRow row;
+	bool found = false;
+
+	begin_keys(&walk, lease->name);
+	while (!found && lease_walk_next(&walk, &row))
+		found =
+			read_attachment(&row, &partition, &key) && !is_leases_partition(partition.data, partition.length);
+	kv_scan_end(&walk);
+	return found;
 }
 
 static bool is_own_lock(const Lease *lease)
@@ -462,7 +478,7 @@ static bool may_use_lock(const Lease *lease)
 bool lease_is_permitted(const Lease *lease)
 {
 	return !privileges_are_limited(PRIVILEGE_WRITE) ||
-		   (may_use_lock(lease) && may_write_attached_keys(lease, true));
+		   (may_use_lock(lease) && may_write_attached_keys(lease));
 }
 
 /* The message names neither the lock nor the keys, which the user may not be allowed to see. */
@@ -493,9 +509,14 @@ void lease_change_authorize_end(LeaseChange *change, const Lease *lease)
 	if (change->is_exempt)
 		return;
 	lease_check_privileges(lease);
-	if (caller_has_role(LOCKER_ROLE) && !caller_has_role(WRITER_ROLE) &&
-		!may_write_attached_keys(lease, false))
-		lease_report_denial(lease, ERROR);
+	if (caller_has_role(LOCKER_ROLE) && !caller_has_role(WRITER_ROLE) && has_users_keys(lease))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied to end lease %llu", (unsigned long long) lease->number),
+				 errdetail(
+					 "That would delete its keys, and role \"%s\" may only take locks. Nothing was written.",
+					 caller_name()),
+				 errhint("End it as a member of %s, or let it expire.", WRITER_ROLE)));
 }
 
 void lease_change_end(LeaseChange *change, const Lease *lease, bool unless_renewed)

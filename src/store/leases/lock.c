@@ -48,7 +48,7 @@ static bool is_mine(const char *lease)
 	return lease_is_mine(lease, HOLD_LIFE) || lease_is_mine(lease, HOLD_MARK);
 }
 
-/* A connection that is not waiting can only have the first place.  One without terms belongs to another lease (K19). */
+/* A connection that is not waiting can only have the first place.  A place of paxos_lease_lock() has no terms, and is no connection's (K19). */
 static void find_own_place(Lock *lock)
 {
 	struct lease_terms terms;

@@ -197,7 +197,7 @@ static QueryRun *find_caller(Snapshot snapshot)
 {
 	QueryRun *caller = NULL;
 
-	for (QueryRun *run = query_run; run != NULL && run->query->snapshot == snapshot; run = run->outer)
+	for (QueryRun *run = query_stack; run != NULL && run->query->snapshot == snapshot; run = run->outer)
 		if (run->query->estate != NULL) /* another extension's hook can run a query before that */
 			caller = run;
 	return caller;

@@ -291,9 +291,13 @@ RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
 
 		if (lfirst_int(use) == USE_AS_LIST)
 		{
-			window.keys = is_null ? construct_empty_array(TEXTOID) : DatumGetArrayTypeP(value);
+			ArrayType *keys = is_null ? construct_empty_array(TEXTOID) : DatumGetArrayTypeP(value);
+
 			if (is_fixed)
-				window.fixed_keys = window.keys;
+				window.fixed_keys = keys;
+			/* The index sorts the list at each restart, which would make a lookup as slow as the list is long. */
+			if (bms_num_members(state->changing) == (is_fixed ? 0 : 1))
+				window.keys = keys;
 		}
 		else if (lfirst_int(use) != USE_AS_ROW_COUNT)
 		{

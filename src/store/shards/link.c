@@ -567,7 +567,7 @@ static bool send_request(ShardCall *call, const StringInfoData *identity)
 	shard_write_bytes(&request, call->arguments.data, call->arguments.length);
 	call->link->state = LINK_CALLING;
 	/* R7: the answer may show a write that followed one in this shard. */
-	for (QueryRun *run = query_run; run != NULL; run = run->outer)
+	for (QueryRun *run = query_stack; run != NULL; run = run->outer)
 		run->read_index = 0;
 	return send_query(call->link, request.data, (int) request.length) &&
 		   PQsetSingleRowMode(call->link->connection);
