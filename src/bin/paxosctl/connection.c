@@ -5,6 +5,7 @@
 #include <netdb.h>
 #include <poll.h>
 #include <pwd.h>
+#include <regex.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,9 @@
 
 /* Where several nodes are named, a dead one must not hold up for minutes. */
 #define CONNECT_MS_OF_SEVERAL 3000
+
+/* Only PostgreSQL 17 and later accept these options. */
+#define WITHOUT_TIMEOUT SESSION_OPTIONS " -c transaction_timeout=0"
 
 /* The user "postgres", if root runs this program without choosing a role, as with sudo.  Otherwise it is 0. */
 static uid_t stand_in_uid;
@@ -563,6 +567,26 @@ static bool rejects_options(const PGconn *server)
 	return strstr(PQerrorMessage(server), "options") != NULL;
 }
 
+/* libpq gives the SQLSTATE of a failed login only in a verbose message.  This removes it again, with the location in the server's source. */
+static char *login_trouble(const PGconn *server)
+{
+	char *text = trouble_text(NULL, server);
+	regex_t verbose;
+	regmatch_t match;
+
+	if (regcomp(&verbose, ":  [0-9A-Z]{5}: |\n.*[.][cly]:[0-9]+$", REG_EXTENDED | REG_NEWLINE) != 0)
+		return text;
+	for (char *rest = text; regexec(&verbose, rest, 1, &match, 0) == 0;)
+	{
+		const char *end = rest + match.rm_eo;
+
+		rest += match.rm_so + (rest[match.rm_so] == ':' ? strlen(":  ") : 0);
+		memmove(rest, end, strlen(end) + 1);
+	}
+	regfree(&verbose);
+	return text;
+}
+
 /* The message can be in any language, but it names the role.  A server that asks root for a password may well have that role. */
 static bool needs_stand_in(const PGconn *server)
 {
@@ -601,7 +625,9 @@ static enum reach connect_node(struct connection *connection, const char **defau
 		connection->server = start_connection(&settings, as_stand_in);
 		free(options);
 		PQsetNoticeReceiver(connection->server, on_notice, NULL);
+		PQsetErrorVerbosity(connection->server, PQERRORS_VERBOSE);
 		wake = handshake(connection->server, own < until ? own : until);
+		PQsetErrorVerbosity(connection->server, PQERRORS_DEFAULT);
 		if (wake == WAKE_INTERRUPTED)
 			return REACH_INTERRUPTED;
 		if (wake == WAKE_LATE)
@@ -613,6 +639,9 @@ static enum reach connect_node(struct connection *connection, const char **defau
 			return REACH_YES;
 		if (*defaults != NULL && rejects_options(connection->server))
 			*defaults = NULL;
+		else if (*defaults != NULL && strstr(*defaults, "transaction_timeout") == NULL &&
+				 strstr(PQerrorMessage(connection->server), ":  25P04: ") != NULL)
+			*defaults = WITHOUT_TIMEOUT;
 		else if (!as_stand_in && needs_stand_in(connection->server))
 			as_stand_in = true;
 		else if (connection->ask_password && PQconnectionNeedsPassword(connection->server) &&
@@ -624,7 +653,7 @@ static enum reach connect_node(struct connection *connection, const char **defau
 		connection->server = NULL;
 	}
 	connection->nodes[connection->at].has_refused_login = PQconnectionUsedPassword(connection->server);
-	connection_leave(connection, trouble_text(NULL, connection->server));
+	connection_leave(connection, login_trouble(connection->server));
 	return REACH_NO;
 }
 
@@ -720,12 +749,10 @@ enum reach connection_open(struct connection *connection, int64_t until)
 	may_time_out = reach == REACH_YES && defaults != NULL && PQserverVersion(connection->server) >= 170000;
 	if (reach == REACH_YES)
 		reach = identify(connection, defaults != NULL, until);
-	else if (reach == REACH_NO && defaults != NULL && connection->nodes[at].trouble != NULL)
-		may_time_out = strstr(connection->nodes[at].trouble, "transaction timeout") != NULL;
-	/* A short transaction_timeout can end the login, or the statement that turns it off.  This server is now known to accept that option. */
+	/* A short transaction_timeout can also end the statement that turns it off.  This server is now known to accept that option. */
 	if (reach == REACH_NO && may_time_out && now_ms() < until)
 	{
-		defaults = SESSION_OPTIONS " -c transaction_timeout=0";
+		defaults = WITHOUT_TIMEOUT;
 		connection->at = at;
 		if ((reach = connect_node(connection, &defaults, until)) == REACH_YES)
 			reach = identify(connection, defaults != NULL, until);

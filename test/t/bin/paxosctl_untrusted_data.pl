@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use IPC::Run;
+use IO::Socket::INET;
 use PaxosKV::Cluster;
 use PaxosKV::Ctl;
 use PostgreSQL::Test::Utils;
@@ -125,4 +126,25 @@ SET ROLE app;
 CREATE FUNCTION public.paxos_keep_alive(bigint) RETURNS integer LANGUAGE sql AS 'SELECT 1';
 SQL
 like(join('|', $ctl->run('keep-alive', 1)), qr/^2\|\|.*no function paxos_keep_alive\(\)/s, 'a function that the extension does not own is not called');
+
+# ---------------------------------------------------------------- messages in another language
+
+# Stands in for a server whose transaction_timeout ends each login, and which has no such database.
+my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 2, Timeout => $cluster->patience) or die $!;
+my $login = IPC::Run::start([ 'paxosctl', '-d', 'sslmode=disable gssencmode=disable host=127.0.0.1 port=' . $listener->sockport, 'status' ],
+	'2>', \my $errors);
+my $startup = '';
+for my $error ("C25P04\0MZeit abgelaufen", "C3D000\0MDatenbank fehlt")
+{
+	my $socket = $listener->accept or last;
+	read $socket, my $length, 4;
+	read $socket, $startup, unpack('N', $length) - 4;
+	my $fields = "SFATAL\0$error\0Fpostgres.c\0L1\0Rmain\0\0";
+	print $socket pack('aNN', 'R', 8, 0), pack('aN', 'E', 4 + length $fields), $fields;
+}
+close $listener;
+$login->finish;
+like($startup, qr/transaction_timeout=0/, 'a login that has timed out is repeated without the timeout');
+like($errors, qr/failed: FATAL:  Datenbank fehlt\n(?!.*LOCATION)/s, '... and an error has its usual form');
+
 done_testing();
