@@ -27,6 +27,7 @@
 
 /* Only PostgreSQL 17 and later accept these options. */
 #define WITHOUT_TIMEOUT SESSION_OPTIONS " -c transaction_timeout=0"
+#define WITHOUT_LOGIN_TRIGGERS WITHOUT_TIMEOUT " -c event_triggers=off"
 
 /* The user "postgres", if root runs this program without choosing a role, as with sudo.  Otherwise it is 0. */
 static uid_t stand_in_uid;
@@ -567,6 +568,17 @@ static bool rejects_options(const PGconn *server)
 	return strstr(PQerrorMessage(server), "options") != NULL;
 }
 
+/* Such a trigger may rely on the search path that we have replaced.  It runs after the server has reported its parameters. */
+static bool fails_in_login_trigger(const PGconn *server)
+{
+	const char *version = PQparameterStatus(server, "server_version");
+	const char *is_superuser = PQparameterStatus(server, "is_superuser");
+
+	return version != NULL && atoi(version) >= 17 && is_superuser != NULL &&
+		   strcmp(is_superuser, "on") == 0 && strstr(PQoptions(server), "search_path=pg_catalog") != NULL &&
+		   strstr(PQoptions(server), "event_triggers=") == NULL;
+}
+
 /* libpq gives the SQLSTATE of a failed login only in a verbose message.  This removes it again, with the location in the server's source. */
 static char *login_trouble(const PGconn *server)
 {
@@ -639,6 +651,8 @@ static enum reach connect_node(struct connection *connection, const char **defau
 			return REACH_YES;
 		if (*defaults != NULL && rejects_options(connection->server))
 			*defaults = NULL;
+		else if (*defaults != NULL && fails_in_login_trigger(connection->server))
+			*defaults = WITHOUT_LOGIN_TRIGGERS;
 		else if (*defaults != NULL && strstr(*defaults, "transaction_timeout") == NULL &&
 				 strstr(PQerrorMessage(connection->server), ":  25P04: ") != NULL)
 			*defaults = WITHOUT_TIMEOUT;

@@ -28,6 +28,11 @@ CREATE FUNCTION paxos_add_node(int, text) RETURNS int RETURN 1;
 CREATE TYPE severity AS ENUM ('low');
 CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN PERFORM 'low'::severity; END$$;
 CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit();
+CREATE EVENT TRIGGER always ON ddl_command_start EXECUTE FUNCTION audit();
+CREATE EVENT TRIGGER replica ON ddl_command_start EXECUTE FUNCTION audit();
+ALTER EVENT TRIGGER always ENABLE ALWAYS;
+ALTER EVENT TRIGGER replica ENABLE REPLICA;
+SELECT 'CREATE EVENT TRIGGER welcome ON login EXECUTE FUNCTION audit()' WHERE current_setting('server_version_num')::int >= 170000 \gexec
 ALTER DATABASE :"DBNAME" SET standard_conforming_strings = off;
 ALTER DATABASE :"DBNAME" SET role = billing;
 SQL
@@ -43,6 +48,7 @@ subtest 'init' => sub {
 	is($cluster->query(1, 'SHOW shared_preload_libraries; SHOW max_worker_processes'), "auto_explain, paxoskv\n24", "... adds to the user's values");
 	like(slurp_file($cluster->node(1)->data_dir . '/postgresql.conf'), qr/\Ainclude 'paxoskv.conf'.*^#max_worker_processes = 10\nmax_worker_processes = '24'/ms,
 		'... in the place where those are');
+	is(in_database(1, q{SELECT string_agg(evtenabled::text, '' ORDER BY evtname) FROM pg_event_trigger WHERE evtevent <> 'login'}), 'AOR', '... and leaves the event triggers as they were');
 	is($cluster->query(1, 'SHOW ssl_key_file'), 'paxoskv_credentials/server.key', 'paths do not depend on the place of the data directory');
 	is(sprintf('%o', (stat $cluster->join_file)[2]), '100600', 'the join file is private');
 	$before = $cluster->footprint(1);

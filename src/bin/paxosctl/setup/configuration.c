@@ -82,6 +82,28 @@ static void await_promotion(struct setup *setup)
 			setup_fail("the server has not become the primary\nHINT:  Its log has the reason.");
 }
 
+/* A user's event trigger may depend on another search path, or change the owner or privileges of each new table, including ours. */
+static void create_extension(struct connection *local, const char *schema)
+{
+	static const char text[] =
+		"SELECT format('ALTER EVENT TRIGGER %I', evtname), CASE evtenabled WHEN 'A' THEN 'ALWAYS' END"
+		" FROM pg_event_trigger WHERE evtenabled IN ('O', 'A') AND evtevent <> 'login'";
+	const PGresult *triggers;
+
+	/* Other sessions never see the triggers disabled. */
+	sql_execute(local, "BEGIN");
+	sql_execute(local, "SET LOCAL session_replication_role = origin");
+	triggers = sql_rows(local, text);
+	for (int i = 0; i < PQntuples(triggers); i++)
+		sql_execute(local, keep_format("%s DISABLE", PQgetvalue(triggers, i, 0)));
+	sql_execute(local, keep_format("CREATE SCHEMA IF NOT EXISTS %s", schema));
+	sql_execute(local, keep_format("CREATE EXTENSION paxoskv SCHEMA %s", schema));
+	for (int i = 0; i < PQntuples(triggers); i++)
+		sql_execute(local,
+					keep_format("%s ENABLE %s", PQgetvalue(triggers, i, 0), PQgetvalue(triggers, i, 1)));
+	sql_execute(local, "COMMIT");
+}
+
 void configuration_finish(struct setup *setup, const struct node_spec *node, const char *schema)
 {
 	if (setup->plan.restart_command != NULL)
@@ -103,8 +125,6 @@ void configuration_finish(struct setup *setup, const struct node_spec *node, con
 	if (local_has_extension(setup))
 		return;
 	setup_note_change();
-	sql_execute(&setup->local, "SET " WITHOUT_EVENT_TRIGGERS);
-	sql_execute(&setup->local, keep_format("CREATE SCHEMA IF NOT EXISTS %s", schema));
-	sql_execute(&setup->local, keep_format("CREATE EXTENSION paxoskv SCHEMA %s", schema));
+	create_extension(&setup->local, schema);
 	local_use_database(setup, node->database);
 }

@@ -63,8 +63,6 @@
 	DIRECT_OPTIONS " -c search_path=pg_catalog,pg_temp -c client_min_messages=warning -c role=none"
 /* Only a superuser can give this option.  No session could begin if one of those libraries were missing. */
 #define NO_SESSION_LIBRARIES " -c session_preload_libraries="
-/* A user's event trigger may depend on another search path, or change the owner or privileges of each new table, including ours. */
-#define WITHOUT_EVENT_TRIGGERS "session_replication_role = replica"
 
 #define PLAN_FILES_MAX 64
 #define PLAN_STATEMENTS_MAX 6
