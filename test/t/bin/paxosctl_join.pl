@@ -27,7 +27,7 @@ my @certificate = ('ssl = on', map { "ssl_$_->[0]_file = '" . $certificates->fil
 
 # Only servers that are started with this variable have these locales.
 make_path("$files/locales");
-system_or_bail('cp', '-r', '/usr/lib/locale/C.utf8', "$files/locales/$_.utf8") for qw(xx_XX yy_YY);
+system_or_bail('cp', '-r', '/usr/lib/locale/C.utf8', "$files/locales/$_.utf8") for qw(xx_XX yy_YY zz_ZZ);
 $ENV{LOCPATH} = "$files/locales";
 $cluster->plain_server(1, @patient, @certificate, "ssl_ca_file = '" . $certificates->file('company.crt') . "'", "listen_addresses = '127.0.0.1'",
 	"shared_preload_libraries = 'auto_explain'", "lc_monetary = 'yy_YY.utf8'", "archive_command = 'bin/push --to=archive/%f %p'",
@@ -49,7 +49,8 @@ CREATE TABLESPACE unmounted LOCATION '$files/unmounted';
 SQL
 on(1, <<'SQL', 'shop');
 CREATE COLLATION local (locale = 'xx_XX.utf8');
-CREATE TABLE customers (name text COLLATE local);
+CREATE COLLATION removed (locale = 'zz_ZZ.utf8');
+CREATE TABLE customers (name text COLLATE local, former_name text COLLATE removed);
 CREATE EXTENSION tcn;
 CREATE EXTENSION file_fdw;
 CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
@@ -58,6 +59,7 @@ CREATE FUNCTION autoinc() RETURNS trigger LANGUAGE c AS '$libdir/autoinc';
 CREATE TEXT SEARCH DICTIONARY alike (TEMPLATE = synonym, SYNONYMS = synonym_sample);
 SQL
 on(1, q{ALTER DATABASE old SET app.shop = E'caf\xe9'}, 'old');
+rename "$files/locales/zz_ZZ.utf8", "$files/removed" or die $!;
 $cluster->node(1)->restart;
 like($cluster->set_up(1, 'init', '--physical', '-y'), qr/^0 /, 'a server with many dependencies begins a cluster');
 on(1, "ALTER SYSTEM SET work_mem = '7MB'; ALTER SYSTEM SET log_statement = 'mod'");
@@ -83,6 +85,7 @@ subtest 'a machine that lacks them' => sub {
 	my $result = $cluster->set_up(2, 'join', '-y');
 	like($result, qr/^2 .*found 8 obstacles.*nothing was changed/s, 'is refused');
 	ok($cluster->footprint(2) eq $before, '... and unchanged');
+	unlike($result, qr/zz_ZZ/, 'a locale that the member lacks too is no obstacle');
 	like($result, qr/paxosctl: (?!WARNING).*$_->[0].*\nDETAIL:  .*$_->[1]/, "$_->[1] is an obstacle") for (
 		[ 'lacks "auto_explain"', 'shared_preload_libraries' ],
 		[ 'lacks "India"', 'timezone_abbreviations' ],

@@ -141,9 +141,17 @@ static void check_tablespaces(struct survey *survey)
 
 /* ---------------------------------------------------------------- locales */
 
+#define TRY_LOCALE "SELECT set_config('lc_time', $1, true)"
+
+/* An object that uses such a locale is broken already, and would be no more so here. */
+static bool member_lacks_locale(struct connection *member, const char *locale)
+{
+	return sql_try(member, TRY_LOCALE, locale) == NULL && strcmp(member->sqlstate, "22023") == 0;
+}
+
 static void check_locale(struct survey *survey, bool is_obstacle, const char *locale, const char *user)
 {
-	if (sql_try(&survey->setup->local, "SELECT set_config('lc_time', $1, true)", locale) == NULL)
+	if (sql_try(&survey->setup->local, TRY_LOCALE, locale) == NULL)
 		report(survey, is_obstacle, keep_format("this machine lacks the locale \"%s\"", locale), user,
 			   "Install it, and restart PostgreSQL.");
 }
@@ -162,8 +170,9 @@ static void check_collations(struct survey *survey, const PGresult *rows)
 		const char *version =
 			PQgetisnull(rows, i, 4) ? "" : sql_value(&survey->setup->local, text, PQgetvalue(rows, i, 3));
 
-		check_locale(survey, true, PQgetvalue(rows, i, 1), user);
-		check_locale(survey, true, PQgetvalue(rows, i, 2), user);
+		for (int column = 1; column <= 2; column++)
+			if (!member_lacks_locale(&survey->setup->member, PQgetvalue(rows, i, column)))
+				check_locale(survey, true, PQgetvalue(rows, i, column), user);
 		if (version[0] != '\0' && strcmp(version, PQgetvalue(rows, i, 4)) != 0)
 			report(survey, true,
 				   keep_format("this machine has version %s of a collation library instead of %s, so indexes "
