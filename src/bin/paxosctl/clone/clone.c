@@ -59,13 +59,12 @@ static bool stop_for_discard(struct clone *clone)
 	return false;
 }
 
-/* In a clean shutdown, a leader or primary hands over its role.  That starts a new epoch, for which the copy would be too old (T9). */
+/* In a clean shutdown, a leader hands over its role.  That starts a new epoch, for which the copy would be too old (T9). */
 static bool stop_after_copy(struct clone *clone)
 {
 	if (!server_is_running(clone) || donor_sees_follower(clone))
 		return server_stop(clone, SIGINT);
-	complain("WARNING:  node %s may be the leader or primary, so its shutdown can cause a failover",
-			 clone->node_id);
+	complain("WARNING:  node %s may be the leader, so its shutdown can cause a failover", clone->node_id);
 	return server_stop(clone, SIGQUIT);
 }
 
@@ -81,7 +80,7 @@ static bool make_copy(struct clone *clone, struct texts *command)
 		return false;
 	/* A transfer starts a new epoch, so it cannot wait until the copy is complete (T9). */
 	if (server_is_running(clone))
-		donor_transfer_roles(clone);
+		donor_transfer_leader(clone);
 	return donor_read_epoch(clone) && base_backup_run(clone, command);
 }
 

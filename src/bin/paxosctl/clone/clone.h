@@ -95,10 +95,10 @@ bool donor_choose(struct clone *clone);
 bool donor_admit(struct clone *clone);
 /* Checks that the donor is current, and that enough other voters have the data for this node to delete its own. */
 bool donor_check_discard(struct clone *clone);
-/* Returns true if the donor confirms that this node is neither the leader nor the primary. */
+/* Returns true if the donor confirms that this node is not the leader. */
 bool donor_sees_follower(struct clone *clone);
-/* Tries to move the roles of primary and leader from this node to another voter. */
-void donor_transfer_roles(struct clone *clone);
+/* Tries to move the leadership from this node to another voter. */
+void donor_transfer_leader(struct clone *clone);
 /* Returns true if this node is a working voter, and the others have no majority without it. */
 bool donor_needs_vote(struct clone *clone);
 /* These set copy_epoch before the copy, and advance it during the copy. */

@@ -166,7 +166,7 @@ bool donor_sees_follower(struct clone *clone)
 {
 	PGresult *rows = donor_ask(clone,
 							   "SELECT FROM @paxos_status() WHERE $1::integer"
-							   " OPERATOR(pg_catalog.<>) ALL (ARRAY[leader_id, coalesce(primary_id, 0)])",
+							   " OPERATOR(pg_catalog.<>) leader_id",
 							   clone->node_id, NULL);
 	bool is_follower = PQntuples(rows) == 1;
 
@@ -174,38 +174,30 @@ bool donor_sees_follower(struct clone *clone)
 	return is_follower;
 }
 
-/* The leader belongs on the primary.  The donor comes last among equals, because it is about to be busy. */
-static void transfer_role(struct clone *clone, const char *role)
+/* A failure must not prevent the repair of a node that is too broken to hand over. */
+void donor_transfer_leader(struct clone *clone)
 {
-	const char *choice = clone_format(
-		clone,
-		"SELECT n.node_id FROM paxoskv.nodes AS n, @paxos_status() AS s"
-		" WHERE s.quorum AND s.%s_id OPERATOR(pg_catalog.=) $1::integer"
-		" AND n.node_id OPERATOR(pg_catalog.<>) $1::integer AND n.voter"
-		" AND (n.self OR (n.connected AND n.trouble IS NULL))"
-		" ORDER BY n.node_id OPERATOR(pg_catalog.=) s.primary_id DESC, n.preference DESC, n.self LIMIT 1",
-		role);
+	/* The donor comes last among equals, because it is about to be busy. */
+	static const char choice[] = "SELECT n.node_id FROM paxoskv.nodes AS n, @paxos_status() AS s"
+								 " WHERE s.quorum AND s.leader_id OPERATOR(pg_catalog.=) $1::integer"
+								 " AND n.node_id OPERATOR(pg_catalog.<>) $1::integer AND n.voter"
+								 " AND (n.self OR (n.connected AND n.trouble IS NULL))"
+								 " ORDER BY n.preference DESC, n.self LIMIT 1";
 	PGresult *row = donor_ask(clone, choice, clone->node_id, NULL);
 
 	if (PQntuples(row) == 1)
 	{
 		const char *successor = PQgetvalue(row, 0, 0);
-		const char *call = clone_format(clone, "SELECT @paxos_transfer_%s($1::integer)", role);
-		/* The server limits the wait, which includes the primary's open transactions. */
+		/* The server limits the wait. */
 		const struct statement transfer = {
-			.query = {call, {successor}, 1}, .no_limit = true, .keeps_interrupt = true};
+			.query = {"SELECT @paxos_transfer_leader($1::integer)", {successor}, 1},
+			.no_limit = true,
+			.keeps_interrupt = true};
 
-		remark("making node %s the %s", successor, role);
+		remark("making node %s the leader", successor);
 		(void) ask_status(&clone->donor, &transfer, timeout_of(clone->arguments));
 	}
 	PQclear(row);
-}
-
-/* A failure must not prevent the repair of a node that is too broken to hand over. */
-void donor_transfer_roles(struct clone *clone)
-{
-	transfer_role(clone, "primary");
-	transfer_role(clone, "leader");
 }
 
 bool donor_needs_vote(struct clone *clone)
