@@ -4,7 +4,9 @@
 use strict;
 use warnings;
 
+use IPC::Run;
 use PaxosKV::Cluster;
+use PaxosKV::Shards;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -67,5 +69,28 @@ $old->query(1, q{
 my %old_pod = (PGHOST => $old->node(1)->host, PGPORT => $old->node(1)->port, PAXOSKV_MACHINE => 'm', PAXOSKV_ZONE_LABEL => 'z');
 like(as_pod(\%old_pod, qw(members options)), qr/ALTER EXTENSION paxoskv UPDATE/, 'a pod asks for the update of an old extension');
 is($old->query(1, 'SELECT is_called FROM calls'), 'f', "... instead of calling someone else's function");
+
+# ---------------------------------------------------------------- a container that is a shard by itself
+
+my $store = PaxosKV::Shards->new(shards => 2, join => 0);
+my $entrypoint = slurp_file("$ENV{TESTDIR}/docker/entrypoint");
+
+# Runs the entrypoint's function as shard b, with the fixture's sockets in place of the containers' addresses.
+sub join_store
+{
+	my ($own) = @_;
+	my ($functions) = $entrypoint =~ /^(find_schema=.*?^with_schema\(\).*?\n)/ms;
+	$functions .= join '', $entrypoint =~ /^((?:form_alone|join_store)\(\).*?^\}\n)/gms;
+	local @ENV{qw(own first join_mark PAXOSKV_FIRST_SHARD PAXOSKV_SHARD)} = (
+		(map { $_->node(1)->connstr('postgres') } $own, $store->shard('a')),
+		PostgreSQL::Test::Utils::tempdir() . '/joining', map { "$_=" . $store->addresses($_) } qw(a b));
+	my $psql = 'shard_psql() { psql -XqAtw -v ON_ERROR_STOP=1 "$@" -d "$([ -z "$PGHOST" ] && echo "$own" || echo "$first")"; }';
+	return IPC::Run::run([ 'bash', '-c', "$functions$psql; join_store" ]);
+}
+ok($store->shard('b')->wait_for('the shard to join', sub { join_store($store->shard('b')) }), 'a shard of one node joins without having been written to');
+is($store->query('b', 'SELECT state FROM paxoskv.stat_shard'), 'active', '... and is active');
+my $emptied = $store->new_cluster('c');
+ok(!join_store($emptied), 'a node that has lost its data does not join');
+is($emptied->status(1, 'cluster_id'), '', '... nor does it form a second cluster');
 
 done_testing();
