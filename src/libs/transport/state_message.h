@@ -109,7 +109,7 @@ struct backlog_report
 /* For paxos_health(). */
 struct state_details
 {
-	/* In seconds since 1970, or 0 if there is no such certificate. */
+	/* In seconds since 1970, or 0 if no such certificate is due for renewal.  Release 0.7.0 sends them before that too. */
 	int64_t certificate_ends_at; /* the node's own, or a CA of its chain */
 	int64_t ssl_ends_at;         /* those in ssl_cert_file */
 

@@ -60,11 +60,21 @@ bool tls_context_same(const struct tls_context *a, const struct tls_context *b);
 /* Whether a certificate by itself proves that a node belongs here. */
 bool tls_context_verifies(const struct tls_context *context);
 
-/* When this node's certificate or one of its CAs expires, in seconds since 1970. */
-int64_t tls_context_ends_at(const struct tls_context *context);
+/* Of some certificates, in seconds since 1970.  Both are 0 if there is none. */
+struct tls_expiry
+{
+	int64_t ends_at; /* when the first one expires */
+	int64_t due_at;  /* when the first one has only a twentieth of its lifetime left, and at most 30 days */
+};
 
-/* When the first of the certificates in a PEM file expires; 0: it has none, or cannot be read. */
-int64_t tls_file_ends_at(const char *path);
+/* Of this node's certificate and its CAs. */
+struct tls_expiry tls_context_expiry(const struct tls_context *context);
+
+/* Of the certificates in a PEM file, if it can be read. */
+struct tls_expiry tls_file_expiry(const char *path);
+
+/* Returns ends_at once a renewal is due, and 0 before. */
+int64_t tls_end_if_due(struct tls_expiry expiry);
 
 /* When the first CRL of those CAs expires; 0: none does.  Reads the CRL directory. */
 int64_t tls_context_crl_ends_at(const struct tls_context *context);

@@ -21,6 +21,8 @@
 
 #include "libs/transport/secret.h"
 
+#define NOTICE_S_MAX (30 * 24 * 3600)
+
 static int64_t seconds_of(const ASN1_TIME *time)
 {
 	struct tm tm;
@@ -43,17 +45,31 @@ int64_t tls_end_of(const X509 *certificate, const STACK_OF(X509) * chain)
 	return end;
 }
 
-int64_t tls_file_ends_at(const char *path)
+/* The share of its lifetime leaves time for automatic renewal, which CloudNativePG does after 83 of 90 days. */
+static struct tls_expiry add_expiry(struct tls_expiry expiry, const X509 *certificate)
+{
+	int64_t end = tls_end_of(certificate, NULL);
+	int64_t notice = earlier((end - seconds_of(X509_get0_notBefore(certificate))) / 20, NOTICE_S_MAX);
+
+	return (struct tls_expiry){earlier(expiry.ends_at, end), earlier(expiry.due_at, end - notice)};
+}
+
+struct tls_expiry tls_file_expiry(const char *path)
 {
 	BIO *file = BIO_new_file(path, "r");
-	int64_t end = 0;
+	struct tls_expiry expiry = {0};
 
 	for (X509 *next; file != NULL && (next = PEM_read_bio_X509(file, NULL, NULL, NULL)) != NULL;
 		 X509_free(next))
-		end = earlier(end, tls_end_of(next, NULL));
+		expiry = add_expiry(expiry, next);
 	BIO_free(file);
 	ERR_clear_error();
-	return end;
+	return expiry;
+}
+
+int64_t tls_end_if_due(struct tls_expiry expiry)
+{
+	return (int64_t) time(NULL) >= expiry.due_at ? expiry.ends_at : 0;
 }
 
 /* False, with the words that the format makes. */
@@ -212,14 +228,16 @@ static X509_STORE_CTX *build_own_chain(SSL_CTX *ssl)
 	return store;
 }
 
-static int64_t own_end(SSL_CTX *ssl)
+static struct tls_expiry own_expiry(SSL_CTX *ssl)
 {
 	X509_STORE_CTX *store = build_own_chain(ssl);
-	int64_t end =
-		tls_end_of(SSL_CTX_get0_certificate(ssl), store != NULL ? X509_STORE_CTX_get0_chain(store) : NULL);
+	const STACK_OF(X509) *chain = store != NULL ? X509_STORE_CTX_get0_chain(store) : NULL;
+	struct tls_expiry expiry = add_expiry((struct tls_expiry){0}, SSL_CTX_get0_certificate(ssl));
 
+	for (int i = 0; i < sk_X509_num(chain); i++)
+		expiry = add_expiry(expiry, sk_X509_value(chain, i));
 	X509_STORE_CTX_free(store);
-	return end;
+	return expiry;
 }
 
 /* When the issuer's latest CRL expires; 0: it has none, or one without an end. */
@@ -393,7 +411,7 @@ struct tls_context *tls_context_new(const struct tls_options *o, char error[TLS_
 		SSL_CTX_set_options(context->ssl, SSL_OP_NO_TICKET | SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION);
 		SSL_CTX_set_purpose(context->ssl, X509_PURPOSE_ANY);
 		context->verifies = o->ca_file[0] != '\0';
-		context->ends_at = own_end(context->ssl);
+		context->expiry = own_expiry(context->ssl);
 		snprintf(context->common_name, sizeof(context->common_name), "%s", o->common_name);
 		return context;
 	}
@@ -414,7 +432,7 @@ bool tls_context_verifies(const struct tls_context *context)
 	return context->verifies;
 }
 
-int64_t tls_context_ends_at(const struct tls_context *context)
+struct tls_expiry tls_context_expiry(const struct tls_context *context)
 {
-	return context->ends_at;
+	return context->expiry;
 }

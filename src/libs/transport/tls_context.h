@@ -23,7 +23,7 @@ struct tls_context
 {
 	SSL_CTX *ssl;
 	bool verifies; /* there is a CA */
-	int64_t ends_at;
+	struct tls_expiry expiry;
 	struct tls_crls crls;
 	char common_name[TLS_NAME_MAX + 1];
 	uint8_t digest[TLS_DIGEST_BYTES]; /* of options and files */

@@ -362,7 +362,10 @@ bool transport_connection_security(const struct transport *t, uint32_t node_id,
 
 	memset(security, 0, sizeof(*security));
 	if (node_id == t->options.node_id && t->tls != NULL)
-		security->certificate_ends_at = tls_context_ends_at(t->tls);
+	{
+		security->certificate_ends_at = tls_context_expiry(t->tls).ends_at;
+		security->is_renewal_due = tls_end_if_due(tls_context_expiry(t->tls)) != 0;
+	}
 	if (p == NULL || p->open == NULL)
 		return false;
 	security->encrypted = p->open->tls != NULL;

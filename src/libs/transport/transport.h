@@ -214,6 +214,7 @@ struct transport_security
 	bool encrypted;
 	char protocol[TLS_PROTOCOL_MAX]; /* "TLSv1.3"; empty: clear text */
 	int64_t certificate_ends_at;     /* of the other side's, in seconds since 1970; 0: none */
+	bool is_renewal_due;             /* known only of this node's own certificate */
 };
 
 struct transport_status

@@ -29,6 +29,7 @@
 
 static char configuration[STATE_CONFIGURATION_MAX];
 static struct state_details details;
+static struct tls_expiry ssl_expiry;
 static time_t started_at;
 
 static uint64 hash_next(uint64 hash, const char *text)
@@ -298,7 +299,7 @@ void own_configuration_read(void)
 	if (details.configuration.pending[0] != '\0' || configuration_board_read().start_problem[0] != '\0')
 		(void) configuration_board_request_trial();
 	strlcpy(configuration, text->data, sizeof(configuration));
-	details.ssl_ends_at = EnableSSL ? tls_file_ends_at(GetConfigOption("ssl_cert_file", false, false)) : 0;
+	ssl_expiry = tls_file_expiry(EnableSSL ? GetConfigOption("ssl_cert_file", false, false) : "");
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(memory);
 }
@@ -311,5 +312,6 @@ const char *own_configuration(void)
 struct state_details own_configuration_details(void)
 {
 	details.uptime_s = (uint64) Max(time(NULL) - started_at, 0);
+	details.ssl_ends_at = tls_end_if_due(ssl_expiry);
 	return details;
 }

@@ -108,7 +108,7 @@ struct state_details own_details(const ConsensusWorker *consensus)
 
 	if (consensus->transport != NULL)
 		(void) transport_connection_security(consensus->transport, (uint32) paxoskv_node_id, &security);
-	details.certificate_ends_at = security.certificate_ends_at;
+	details.certificate_ends_at = security.is_renewal_due ? security.certificate_ends_at : 0;
 	shared_configuration_describe(consensus, &details.configuration);
 	for (int kind = 0; kind < N_BACKLOG_KINDS; kind++)
 		details.cleanup[kind] = backlog_board_report((enum backlog_kind) kind);

@@ -11,7 +11,8 @@ use Test::More;
 
 my $files = PaxosKV::Certificates->new;
 $files->ca('ca');
-$files->sign($_->[0], ca => 'ca', names => 'IP:127.0.0.1', from => -9, days => $_->[1]) for [ good => 60 ], [ soon => 20.5 ], [ late => -1 ];
+$files->sign($_->[0], ca => 'ca', names => 'IP:127.0.0.1', from => $_->[1], days => $_->[2])
+  for [ good => -9, 60 ], [ soon => -3630, 20.5 ], [ late => -9, -1 ], [ brief => -83, 7 ];
 
 sub certificate
 {
@@ -110,6 +111,8 @@ $cluster->query(1, 'SELECT paxos_alter_node(3, voter => false)');
 set_settings(3, "timezone = 'Asia/Tokyo'", certificate('paxoskv.tls', 'soon'));
 comes_to_report($cluster, 2, 'degraded 3 certificate .* its CA expires in 20 days.*paxosctl renew', "a node's certificate that expires soon");
 unlike(health_of($cluster, 2), qr/TimeZone/, 'a replica may have other settings');
+set_settings(3, certificate('paxoskv.tls', 'brief'), certificate('ssl', 'brief'));
+comes_to_report($cluster, 2, '\Adegraded quorum .*\z', 'a certificate for 90 days may be renewed in its last week');
 set_settings(3, certificate('ssl', 'late'));
 comes_to_report($cluster, 2, 'degraded 3 certificate .* ssl_cert_file has expired', 'a certificate for clients that has expired');
 set_settings(3);
