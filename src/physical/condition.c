@@ -130,11 +130,12 @@ static bool archiving_fails(void)
 	pgstat_clear_snapshot();
 	if (checked_ms == 0)
 		seen = stats;
+	if (stats.stat_reset_timestamp != seen.stat_reset_timestamp)
+		seen = (PgStat_ArchiverStats){0};
 	checked_ms = clock_ms();
 	if (stats.archived_count != seen.archived_count)
 	{
-		/* A count of zero means that the statistics were reset. */
-		archived_ms = stats.archived_count > 0 ? checked_ms : 0;
+		archived_ms = checked_ms;
 		has_failed = stats.failed_count > seen.failed_count &&
 					 stats.last_failed_timestamp > stats.last_archived_timestamp;
 	}

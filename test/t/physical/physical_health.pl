@@ -158,6 +158,10 @@ comes_to_be_healthy($cluster, 2, '... until it succeeds');
 set_archive_status(1, 1);
 switch_wal(1);
 comes_to_report($cluster, 2, 'degraded 1 archiving', 'it fails again');
+set_archive_status(1, 127);
+$cluster->wait_for_log(1, qr/archive command failed with exit code 127/);
+$cluster->query(1, "SELECT pg_stat_reset_shared('archiver'), pg_sleep(3)");
+is($cluster->query(1, 'SELECT archiving_fails FROM paxoskv.stat_physical WHERE node_id = 1'), 't', '... whatever becomes of the statistics');
 
 # ---------------------------------------------------------------- a failover
 
@@ -187,7 +191,6 @@ comes_to_be_healthy($cluster, $witness, 'its failure to archive is no problem of
 set_archive_status($primary, 127);
 switch_wal($primary);
 $cluster->wait_for_log($primary, qr/archive command failed with exit code 127/);
-$cluster->query($primary, "SELECT pg_stat_reset_shared('archiver')");
 utime 0, 0, glob file($primary, 'pg_wal/archive_status/*.ready');
 comes_to_report($cluster, $witness, "degraded $primary archiving", 'WAL that has long been waiting for a missing program');
 set_archive_status($primary, 0);
