@@ -31,7 +31,7 @@ paxoskv_node:
     - queue_size: {usage: GAUGE, description: "paxoskv.queue_size"}
     - connections: {usage: GAUGE, description: "Client connections"}
     - max_connections: {usage: GAUGE, description: "Maximum number of client connections"}
-    - workers: {usage: GAUGE, description: "Running consensus and apply workers, normally 2"}
+    - workers: {usage: GAUGE, description: "Running consensus and apply workers, normally 2, and 1 on a standby"}
     - read_timestamp_seconds: {usage: GAUGE, description: "Time of collection"}
     - stats_reset_timestamp_seconds: {usage: GAUGE, description: "Time of the last statistics reset"}
 

@@ -335,6 +335,24 @@ $$;
 
 -- ---------------------------------------------------------------- other changes
 
+UPDATE pg_catalog.pg_proc SET
+	proargnames = proargnames OPERATOR(pg_catalog.||) '{workers}'::pg_catalog.text[],
+	proallargtypes = proallargtypes OPERATOR(pg_catalog.||) '{bigint}'::pg_catalog.regtype[]::pg_catalog.oid[],
+	proargmodes = proargmodes OPERATOR(pg_catalog.||) '{o}'::pg_catalog."char"[]
+WHERE oid OPERATOR(pg_catalog.=) 'paxoskv.read_stat_node()'::pg_catalog.regprocedure::pg_catalog.oid;
+
+CREATE OR REPLACE VIEW paxoskv.stat_node AS
+SELECT s.cluster_name, s.node_id, s.role, s.leader_id, s.quorum, s.detail, s.chosen_slot, s.applied_slot, s.elections, s.commands,
+	s.log_bytes, n.log_disk_bytes, n.log_disk_free_bytes, n.data_disk_bytes, n.data_disk_free_bytes, n.requests, n.queue_size,
+	a.connections, pg_catalog.current_setting('max_connections')::pg_catalog.int4 AS max_connections, COALESCE(n.workers, 0) AS workers,
+	n.stats_reset, n.is_primary, s.term, s.replay_lag, s.replay_error
+FROM @extschema@.paxos_status() AS s
+CROSS JOIN (
+	SELECT pg_catalog.count(*) FILTER (WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'::pg_catalog.text) AS connections
+	FROM pg_catalog.pg_stat_activity) AS a
+LEFT JOIN paxoskv.read_stat_node() AS n ON true;
+
+COMMENT ON COLUMN paxoskv.stat_node.workers IS 'number of consensus and apply workers running; normally 2, and 1 on a standby';
 COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node is the primary of physical mode, and accepts writes';
 COMMENT ON COLUMN paxoskv.stat_node.term IS 'term of the primary; NULL outside physical mode';
 COMMENT ON COLUMN paxoskv.stat_node.replay_lag IS 'as in paxos_status()';

@@ -929,7 +929,8 @@ CREATE FUNCTION paxoskv.read_stat_node(
 	OUT data_disk_bytes bigint,
 	OUT data_disk_free_bytes bigint,
 	OUT stats_reset timestamptz,
-	OUT is_primary boolean)
+	OUT is_primary boolean,
+	OUT workers bigint)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'paxoskv_read_stat_node'
 LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 1;
@@ -950,14 +951,11 @@ COMMENT ON FUNCTION @extschema@.paxos_stat_reset() IS
 CREATE VIEW paxoskv.stat_node AS
 SELECT s.cluster_name, s.node_id, s.role, s.leader_id, s.quorum, s.detail, s.chosen_slot, s.applied_slot, s.elections, s.commands,
 	s.log_bytes, n.log_disk_bytes, n.log_disk_free_bytes, n.data_disk_bytes, n.data_disk_free_bytes, n.requests, n.queue_size,
-	a.connections, pg_catalog.current_setting('max_connections')::pg_catalog.int4 AS max_connections, a.workers, n.stats_reset,
-	n.is_primary, s.term, s.replay_lag, s.replay_error
+	a.connections, pg_catalog.current_setting('max_connections')::pg_catalog.int4 AS max_connections, COALESCE(n.workers, 0) AS workers,
+	n.stats_reset, n.is_primary, s.term, s.replay_lag, s.replay_error
 FROM @extschema@.paxos_status() AS s
 CROSS JOIN (
-	SELECT pg_catalog.count(*) FILTER (WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'::pg_catalog.text) AS connections,
-		pg_catalog.count(*) FILTER (
-			WHERE backend_type OPERATOR(pg_catalog.=) 'paxoskv consensus worker'::pg_catalog.text
-				OR backend_type OPERATOR(pg_catalog.=) 'paxoskv apply worker'::pg_catalog.text) AS workers
+	SELECT pg_catalog.count(*) FILTER (WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'::pg_catalog.text) AS connections
 	FROM pg_catalog.pg_stat_activity) AS a
 LEFT JOIN paxoskv.read_stat_node() AS n ON true;
 
@@ -982,7 +980,7 @@ COMMENT ON COLUMN paxoskv.stat_node.queue_size IS
 	'maximum number of commands and reads in progress (paxoskv.queue_size)';
 COMMENT ON COLUMN paxoskv.stat_node.connections IS 'number of client connections';
 COMMENT ON COLUMN paxoskv.stat_node.max_connections IS 'maximum number of client connections';
-COMMENT ON COLUMN paxoskv.stat_node.workers IS 'number of consensus and apply workers running; normally 2';
+COMMENT ON COLUMN paxoskv.stat_node.workers IS 'number of consensus and apply workers running; normally 2, and 1 on a standby';
 COMMENT ON COLUMN paxoskv.stat_node.stats_reset IS
 	'when stat_calls, stat_refusals, stat_syncs and stat_transfers were last reset';
 COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node is the primary of physical mode, and accepts writes';

@@ -30,7 +30,7 @@ PG_FUNCTION_INFO_V1(paxoskv_read_stat_transfers);
 PG_FUNCTION_INFO_V1(paxoskv_read_stat_node);
 PG_FUNCTION_INFO_V1(paxos_stat_reset);
 
-#define MAX_COLUMNS 8
+#define MAX_COLUMNS 9
 
 /* ---------------------------------------------------------------- rows */
 
@@ -197,6 +197,11 @@ Datum paxoskv_read_stat_node(PG_FUNCTION_ARGS)
 		/* Column is_primary is missing until the extension is updated to 0.4.0. */
 		if (rows.row.n < rows.result->setDesc->natts)
 			row_add_bool(&rows.row, primary_active_term() != 0);
+		/* And this one until 0.8.0.  In physical mode, pg_stat_activity does not list the consensus worker. */
+		if (rows.row.n < rows.result->setDesc->natts)
+			row_add_int64(&rows.row,
+						  (pg_atomic_read_u32(&paxos_shared->consensus_procno) != (uint32) NO_PROC) +
+							  (pg_atomic_read_u32(&paxos_shared->apply_procno) != (uint32) NO_PROC));
 		end_row(&rows);
 	}
 	PG_RETURN_NULL();

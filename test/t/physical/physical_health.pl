@@ -41,6 +41,7 @@ sub lock_out
 
 my $too_small = '\Adegraded quorum With fewer than three voters.*"paxosctl join".*\z';
 comes_to_report($cluster, 1, $too_small, 'a single node has one problem');
+$cluster->comes_to_show(1, 'SELECT workers FROM paxoskv.stat_node', 2, 'a primary has a consensus worker and an apply worker');
 
 my $adder = $cluster->client(1);
 {
@@ -142,6 +143,8 @@ my ($remedy) = health_of($cluster, 2) =~ /(SELECT pg_drop\S+\))/;
 $cluster->query($_, $remedy) for 1, 3;
 comes_to_be_healthy($cluster, 2, '... until the hint is followed');
 configure($_, 'RESET max_wal_size') for 1, 3;
+
+is($cluster->query(2, 'SELECT workers FROM paxoskv.stat_node'), 1, 'a standby has no apply worker');
 
 # ---------------------------------------------------------------- archiving
 
