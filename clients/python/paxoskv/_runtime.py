@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import os
 import socket
 import threading
 from collections import deque
@@ -48,7 +49,13 @@ class Threads:
             pass  # libpq reports it.
 
     def spawn(self, job: Job) -> None:
-        threading.Thread(target=run, args=(job,), name="paxoskv", daemon=True).start()
+        def work(pid: int) -> None:
+            run(job)
+            if os.getpid() != pid:
+                # A greenlet of gevent survives a fork.  Its Thread does not, and would raise KeyError at its end.
+                threading.Event().wait()
+
+        threading.Thread(target=work, args=(os.getpid(),), name="paxoskv", daemon=True).start()
 
 
 class Tasks:

@@ -317,6 +317,13 @@ sub forks
 		"a forked process has its own connections and cache, and not its parent's lock");
 	finish(($name) = start('interrupted', 'interrupted', '-', [ url(head()) ], node_timeout => 10));
 	is(join(', ', said($name)), 'child unavailable, parent served', 'a call that survives a fork, as greenlets do, leaves its reply to the parent');
+  SKIP:
+	{
+		skip 'gevent is missing', 1 if !-d "$ENV{TESTDIR}/drivers/psycopg/packages/gevent";
+		my $run = $recipes->run_command('greenlets', '/usr/bin/python3', "$ENV{TESTDIR}/drivers/psycopg/greenlets.py", url(head()));
+		$run->{handle}->finish;
+		is("$run->{out}$run->{err}", "child\nparent\n", "the parent's greenlets print no traceback in a forked process");
+	}
 	return;
 }
 
