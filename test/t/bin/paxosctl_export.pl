@@ -164,6 +164,14 @@ like(run_import($large), qr/^3\|.*quota.*stopped after 1000 of 1505 keys, at the
 $cluster->query(1, "SELECT paxos_drop_quota('default')");
 is(run_import($large) . count(), "0||paxosctl: keys imported: 1505\n1505", '... and can be run again, with more than fits into one write');
 
+my $rows_read = q{SELECT seq_tup_read + (SELECT sum(idx_tup_read) FROM pg_stat_all_indexes WHERE relid = t.relid) FROM pg_stat_all_tables AS t
+	WHERE relid = 'paxoskv.kv'::regclass AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'paxosctl')};
+$cluster->query(1, "SELECT paxos_batch_json(jsonb_object_agg('many/' || i, ''::text)) FROM generate_series(1, 20000) AS i GROUP BY i / 1000");
+$cluster->query(1, 'ANALYZE paxoskv.kv');
+my $read_before = $cluster->wait_for('the statistics', sub { $cluster->query(1, $rows_read) });
+is(join(' ', ($first->run('export', '--all', '--prefix', 'a/l', '-'))[1] =~ /"partition":"(\w+)"/g), 'default moved', '--prefix selects keys of all partitions');
+cmp_ok($cluster->wait_for('the statistics', sub { $cluster->query(1, $rows_read) }) - $read_before, '<', 10000, '... without reading the others');
+
 my $leader = $cluster->leader;
 my ($follower, $other) = grep { $_ != $leader } $cluster->ids;
 

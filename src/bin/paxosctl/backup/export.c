@@ -18,6 +18,12 @@
 #define FIRST_LINE "{\"format\":\"paxoskv\",\"version\":1}\n"
 #define LAST_LINE "{\"end\":true}\n"
 
+/* The index can find a prefix only within a partition.  This lists them with one probe each. */
+#define PARTITIONS                                                                                           \
+	"ARRAY(WITH RECURSIVE p (name) AS (SELECT ''::text UNION ALL SELECT (SELECT partition FROM paxoskv.kv "  \
+	"WHERE partition ~>~ name ORDER BY partition USING ~<~ LIMIT 1) COLLATE \"default\" FROM p WHERE name "  \
+	"IS NOT NULL) TABLE p)"
+
 /*
  * Returns a line for each key, or NULL for a leased one.  $1 is the partition or NULL, and $2 the prefix.  A TTL is rounded up, and an
  * overdue key gets the least that a write accepts, because no key may expire early.
@@ -29,7 +35,8 @@ static const char keys_query[] =
 	"greatest(" EXPIRY_EPOCH " - extract(epoch FROM now()), 1) END))) END "
 	"FROM paxoskv.kv AS k LEFT JOIN paxoskv.kv AS l ON " ATTACHES_KEY " "
 	"WHERE (k.partition = $1 OR $1 IS NULL AND k.partition NOT IN ('paxoskv:cluster', 'paxoskv:commits', "
-	"'paxoskv:history', 'paxoskv:leases', 'paxosctl_joins', 'paxosctl_upgrade')) "
+	"'paxoskv:history', 'paxoskv:leases', 'paxosctl_joins', 'paxosctl_upgrade') "
+	"AND ($2 = '' OR k.partition = ANY (" PARTITIONS "))) "
 	"AND starts_with(k.key, $2) AND paxoskv.owns(k.partition, k.key) "
 	"ORDER BY k.partition USING ~<~, k.key USING ~<~";
 
