@@ -39,6 +39,8 @@ like(restore('--partition', 'codes'), qr{^0 restored the keys.*2 to insert}s, 'k
 is($cluster->query(1, q{SELECT paxos_ttl('lasting', 'codes') IS NULL,
 	paxos_ttl('expiring', 'codes') BETWEEN '399 days' AND '401 days'}), 't|t', '... are restored as such');
 is($cluster->query(1, q{SELECT count(DISTINCT revision) FROM paxos_prefix('', partition => 'codes')}), 1, '... in one batch');
+$cluster->query(1, q{SELECT paxos_put('lasting', 1, partition => 'codes', ttl => '1 h'), paxos_put('expiring', 1, 'codes')});
+like(restore('--partition', 'codes'), qr{^0 .*2 to update}s, '... also if only their TTLs have changed');
 
 $cluster->query(1, "SELECT paxos_clear('odd')");
 append_to_file("$file.cut", substr(slurp_file($file), 0, -2));

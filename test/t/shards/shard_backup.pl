@@ -157,9 +157,20 @@ $store->query(
 	SELECT paxos_lease_put(paxos_lease('1 h'), 'leased', 'x', 'docs')});
 like(
 	run('b', 'restore', $moving, '--partition', 'docs'),
-	qr/^0\|restored the keys.*0 to insert, 1 to update, 2 to delete/s,
+	qr/^0\|restored the keys as of 2.*0 to insert, 1 to update, 2 to delete/s,
 	'a partition is restored into the running store');
 is(listing($store, 'docs'), 'changed=later kept=copied leased=x', '... from its owner, and to its new owners');
+$store->query('a', q{SELECT paxos_put('changed', 'later', partition => 'docs', ttl => '1 h')});
+like(run('b', 'restore', $moving, '--partition', 'docs'), qr/^0\|.*0 to insert, 1 to update/s, "... with the TTLs of another shard's keys");
+
+# A restore reads the keys of the shards later than the rows that attach them to their leases.
+my $writer = $store->shard('a')->patient_client(1);
+$writer->send(q{DO $$BEGIN WHILE paxos_get('restored') IS NULL LOOP
+	PERFORM paxos_lease_put(paxoskv.lease_of('docs', 'leased'), 'leased', 'x', 'docs'); END LOOP; END$$});
+like(run('a', 'restore', $moving, '--partition', 'docs'), qr/^0\|.* 0 to delete/s, 'a leased key that is written meanwhile is left alone') for 1 .. 5;
+$store->query('a', q{SELECT paxos_put('restored', '')});
+$writer->await;
+$store->query('a', q{SELECT paxos_delete('restored')});
 
 # ---------------------------------------------------------------- refused and interrupted restores
 

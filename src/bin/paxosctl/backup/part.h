@@ -54,5 +54,7 @@ bool part_copy(struct part *part, char *sql, FILE *file);
 bool part_read_backup(struct part *part, struct restore_plan *plan);
 /* Returns a FROM clause with the selected keys that the target has now.  A sharded store reads them from their owners. */
 const char *part_current_keys(struct part *part);
+/* Returns a FROM clause with those keys of a relation that the options and the condition select. */
+const char *part_selection(struct part *part, const char *relation, const char *condition);
 
 #endif /* PART_H */

@@ -27,8 +27,7 @@ static const char *prefix_of(const struct part *part)
 	return option_or(part->arguments, OPTION_PREFIX, "");
 }
 
-/* Returns a FROM clause with those keys of a relation that the options and the condition select. */
-static const char *selection(struct part *part, const char *relation, const char *condition)
+const char *part_selection(struct part *part, const char *relation, const char *condition)
 {
 	return part_format(part, "(SELECT * FROM %s AS k WHERE partition = %s AND starts_with(key, %s) AND (%s))",
 					   relation, part_literal(part, partition_of(part->arguments)),
@@ -201,11 +200,11 @@ static bool select_owned_keys(struct part *part, const struct contents *clusters
 		part->covered = count == 1 ? owned : "true";
 	}
 	part->wanted =
-		selection(part, "pg_temp.backup",
-				  part_format(part,
-							  "(%s) AND NOT EXISTS (SELECT FROM pg_temp.backup AS l WHERE " ATTACHES_KEY
-							  " AND l.shard = k.shard)",
-							  condition));
+		part_selection(part, "pg_temp.backup",
+					   part_format(part,
+								   "(%s) AND NOT EXISTS (SELECT FROM pg_temp.backup AS l WHERE " ATTACHES_KEY
+								   " AND l.shard = k.shard)",
+								   condition));
 	return true;
 }
 
@@ -254,12 +253,12 @@ const char *part_current_keys(struct part *part)
 	const char *relation = "paxoskv.kv";
 
 	if (part->fills_table)
-		return selection(part, KEYS_TABLE, part->covered);
+		return part_selection(part, KEYS_TABLE, part->covered);
 	if (!part_run(part, format_text("SELECT %s.paxos_sync()", schema)))
 		return NULL;
 	if (part->first_shard.n_nodes > 0)
 		relation = part_format(
 			part, "%s.paxos_prefix(%s::text, NULL::bigint, %s::text, 'linearizable'::text)", schema,
 			part_literal(part, prefix_of(part)), part_literal(part, partition_of(part->arguments)));
-	return selection(part, relation, part->covered);
+	return part_selection(part, relation, part->covered);
 }

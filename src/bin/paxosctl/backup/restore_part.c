@@ -52,14 +52,32 @@ static bool connect_to_target(struct part *part, const struct connection *model)
 
 /* ---------------------------------------------------------------- what is restored */
 
-/* Fills pg_temp.changes.  A key that is leased in the target is left alone. */
+/*
+ * Returns the condition on which key k of the cluster is replaced by the backup's key w.  A TTL starts over, so a key that has one on either side
+ * always is.  With shards, k is read later than paxoskv.kv, which alone can therefore tell whether the key is leased.
+ */
+static const char *needs_write(struct part *part)
+{
+	const char *has_ttl =
+		part->first_shard.n_nodes > 0
+			? part_format(part, "%s.paxos_ttl(k.key, k.partition) IS NOT NULL", part->target->schema)
+			: "octet_length(k.hash) > 16";
+
+	return part_format(
+		part,
+		"((w.key, w.value) IS DISTINCT FROM (k.key, k.value) OR w.ttl_ms > 0 OR %s) AND NOT EXISTS ("
+		"SELECT FROM (SELECT k.key FROM %s AS k, paxoskv.kv AS l WHERE " ATTACHES_KEY ") AS leased "
+		"WHERE leased.key = k.key)",
+		has_ttl, part_selection(part, "paxoskv.kv", "true"));
+}
+
+/* Fills pg_temp.changes. */
 static bool find_changes(struct part *part)
 {
 	const char *current = part_current_keys(part);
 	const char *differs = part->fills_table ? "(w.key, w.value, w.revision, w.written_at) IS DISTINCT FROM "
 											  "(k.key, k.value, k.revision, k.written_at)"
-											: "(w.key, w.value) IS DISTINCT FROM (k.key, k.value) AND NOT "
-											  "EXISTS (SELECT FROM paxoskv.kv AS l WHERE " ATTACHES_KEY ")";
+											: needs_write(part);
 
 	return current != NULL &&
 		   part_run(
@@ -174,7 +192,8 @@ static bool show_changes(struct part *part, struct session *session)
 static const char *describe_point(struct part *part, const struct restore_plan *plan)
 {
 	if (plan->contents.n_shards > 0)
-		return part_keep(part, time_text(plan->time_us));
+		return part_keep(
+			part, time_text(plan->shard != NULL ? plan->time_us : contents_time(plan->contents.shards)));
 	return part_format(part, "%s %" PRIu64, plan->contents.is_shard ? "slot" : "revision", plan->revision);
 }
 
