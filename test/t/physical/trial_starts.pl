@@ -84,6 +84,10 @@ subtest 'an earlier version without a primary' => sub {
 	like(ctl(\@all, 'config-restore', $good), qr/^0 /, '... until the command is repeated');
 	is($cluster->query($_, $state), '9MB|0', "... for node $_") for @all;
 	is($cluster->query($primary, count_problems('shared configuration')), 0, '... and nothing is left');
+
+	$primary = $cluster->settle;
+	$cluster->kill($primary);
+	like(ctl([ grep { $_ != $primary } @all ], 'config-restore', $good), qr/^0 /, 'a restore outlasts a primary that has only just died');
 };
 
 done_testing();

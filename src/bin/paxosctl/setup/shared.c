@@ -422,8 +422,10 @@ static void restore_without_primary(struct setup *setup, const char *version)
 	struct connection *any = shared_connect(setup);
 	int64_t until = now_ms() + 3 * timeout_of(setup->arguments);
 
-	if (sql_is_true(any, can_record))
-		return;
+	/* The nodes need a moment to notice that the primary has died. */
+	for (; sql_is_true(any, can_record); setup_pause())
+		if (shared_try_writable(setup) != NULL || now_ms() >= until)
+			return;
 	(void) read_version(any, version);
 	(void) sql_rows(any, order, version);
 	setup_note_change();
