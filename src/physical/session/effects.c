@@ -145,9 +145,10 @@ static bool is_unconfined(Oid id, bool must_be_trigger)
 	if (!HeapTupleIsValid(tuple))
 		return false;
 	function = (Form_pg_proc) GETSTRUCT(tuple);
-	unconfined = function->provolatile == PROVOLATILE_VOLATILE &&
-				 (!must_be_trigger || function->prorettype == TRIGGEROID) && !is_in_harmless_library(tuple) &&
-				 !is_confined(function->prolang);
+	unconfined =
+		(must_be_trigger ? function->prorettype == TRIGGEROID || function->prorettype == EVENT_TRIGGEROID
+						 : function->provolatile == PROVOLATILE_VOLATILE) &&
+		!is_in_harmless_library(tuple) && !is_confined(function->prolang);
 	ReleaseSysCache(tuple);
 	return unconfined;
 }

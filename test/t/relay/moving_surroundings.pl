@@ -15,7 +15,7 @@ $cluster->change(
 	ALTER ROLE tenant SET app.tenant = 'old'; GRANT app TO deputy; ALTER ROLE deputy SET role = app;
 	CREATE UNLOGGED TABLE staging (n int);
 	CREATE TABLE routed (n int) PARTITION BY LIST (n); CREATE UNLOGGED TABLE leaf PARTITION OF routed DEFAULT;
-	CREATE EXTENSION insert_username; CREATE EXTENSION moddatetime;
+	CREATE EXTENSION insert_username; ALTER FUNCTION insert_username STABLE; CREATE EXTENSION moddatetime;
 	CREATE TABLE signed (name text); CREATE TRIGGER sign BEFORE INSERT ON signed FOR EACH ROW EXECUTE FUNCTION insert_username(name);
 	CREATE TABLE dated AS SELECT now(); CREATE TRIGGER date BEFORE UPDATE ON dated FOR EACH ROW EXECUTE FUNCTION moddatetime(now);
 	GRANT ALL ON staging, routed, signed, dated TO app;
@@ -55,7 +55,7 @@ my @pinned = $cluster->sessions(
 	'CREATE TABLE AS' => { before => ['CREATE UNLOGGED TABLE t<#> AS SELECT 1'], @unlogged },
 	'SET UNLOGGED' => { before => [ 'CREATE TABLE t<#> AS SELECT 1', 'ALTER TABLE t<#> SET UNLOGGED' ], @unlogged },
 	'a function of an extension' => { before => ['SELECT dblink_get_connections()'], answer => qr/^ended .*left state in its process/ },
-	'a trigger in C' => { before => ['INSERT INTO signed DEFAULT VALUES'], answer => qr/^ended .*left state in its process/ },
+	'a trigger in C, whatever its volatility' => { before => ['INSERT INTO signed DEFAULT VALUES'], answer => qr/^ended .*left state in its process/ },
 	map { ($_ => { before => [$_], answer => qr/^ended .*seed/ }) } 'SELECT setseed(0.5)', 'SET seed = 0.5');
 my @ending = $cluster->sessions(
 	$all,
