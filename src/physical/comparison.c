@@ -41,7 +41,7 @@
 #define POLL_MS 50
 #define WHOLE_FILE (-1)
 #define SAMPLES_PER_FILE 8
-#define QUERY_SETTINGS "SET jit = off; SET lock_timeout = '1s'; "
+#define QUERY_SETTINGS "SET jit = off; SET max_parallel_workers_per_gather = 0; SET lock_timeout = '1s'; "
 #define TABLESPACE_PATH "'" TABLESPACES "/' || t.oid || '/" TABLESPACE_VERSION_DIRECTORY "'"
 
 /*
