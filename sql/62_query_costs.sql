@@ -50,6 +50,7 @@ INSERT INTO queries VALUES
 	(true, $$SELECT * FROM %s WHERE key IN ('q/119999', 'q/100000', 'q/110000x', 'q/a') AND key < 'q/a' ORDER BY key DESC LIMIT 2$$),
 	(true, $$SELECT * FROM %s WHERE key = ANY ((SELECT NULL::text[])::text[])$$),
 	(true, $$SELECT id, (SELECT max(key) FROM %s WHERE key = ANY (ARRAY[flag, 'q/100001'])) FROM orders WHERE id < 4 ORDER BY id$$),
+	(true, $$SELECT id, (SELECT min(key) FROM %s WHERE key > flag AND key IN ('q/119999', 'q/a')) FROM orders WHERE id < 4 ORDER BY id$$),
 	(true, $$SELECT * FROM %s WHERE key >= 'q/109998' ORDER BY key LIMIT 3$$),
 	(true, $$SELECT * FROM %s WHERE key <= 'q/110001' ORDER BY key DESC LIMIT 4$$),
 	(false, $$SELECT * FROM %s WHERE key = ALL ('{}') AND key <> ALL ('{q/a}') ORDER BY key DESC LIMIT 3$$),

@@ -295,8 +295,8 @@ RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
 
 			if (is_fixed)
 				window.fixed_keys = keys;
-			/* The index sorts the list at each restart, which would make a lookup as slow as the list is long. */
-			if (bms_num_members(state->changing) == (is_fixed ? 0 : 1))
+			/* The index sorts the list at each restart, which would make the lookup of one key as slow as the list is long. */
+			if (!list_member_int(state->uses, BTEqualStrategyNumber))
 				window.keys = keys;
 		}
 		else if (lfirst_int(use) != USE_AS_ROW_COUNT)
