@@ -574,7 +574,7 @@ sub frozen_node
 	kill_program(@runs{ @stranded, @heirs, @caches, @services });
 	$cluster->put($head, 'place/here', 2);
 	$cluster->resume($frozen);
-	each_is([ await(qr/ 2$/, @watchers) ], 'current 2', 'a cache catches up when its node is back');
+	each_is([ await(qr/^current 2$/, @watchers) ], 'current 2', 'a cache catches up when its node is back');
 	kill_program(@runs{@watchers});
 	$stranger->stop(1);
 	return;
