@@ -24,7 +24,8 @@ for my $name (qw(psql psycopg pgx))
 	}
 }
 
-my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "paxoskv.commit_timeout = '4s'\n");
+# The libraries give up on a silent node after three seconds, and would not get its error with a longer timeout.
+my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "paxoskv.commit_timeout = '2s'\n");
 my @ids = $cluster->ids;
 $cluster->wait_until_formed;
 
