@@ -21,12 +21,10 @@
 #include "catalog/pg_trigger.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
-#include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 
 #include "store/catalog/store_tables.h"
 #include "store/catalog/system_catalogs.h"
@@ -221,39 +219,15 @@ static void check_owned(ObjectAccessType access, Oid catalog, Oid object)
 	}
 }
 
-/* No argument types can tell these apart, because PostgreSQL does not prefer the function that needs fewer defaults. */
-static bool makes_ambiguous(const FormData_pg_proc *other, const FormData_pg_proc *own)
-{
-	return other->pronamespace == own->pronamespace && !superuser_arg(other->proowner) &&
-		   (other->pronargdefaults > 0 ||
-			(other->pronargs < own->pronargs && other->pronargs >= own->pronargs - own->pronargdefaults &&
-			 memcmp(other->proargtypes.values, own->proargtypes.values, other->pronargs * sizeof(Oid)) == 0));
-}
-
-/* Such an overload would stop paxosctl, backups and archiving.  It is refused whether it comes after our function or before. */
-static void check_overloads(const FormData_pg_proc *function)
-{
-	Oid extension = get_extension_oid(PAXOSKV_EXTENSION, true);
-	bool is_own = creating_extension && CurrentExtensionObject == extension;
-	CatCList *namesakes = SearchSysCacheList1(PROCNAMEARGSNSP, NameGetDatum(&function->proname));
-
-	for (int i = 0; OidIsValid(extension) && i < namesakes->n_members; i++)
-	{
-		Form_pg_proc namesake = (Form_pg_proc) GETSTRUCT(&namesakes->members[i]->tuple);
-
-		if ((getExtensionOfObject(ProcedureRelationId, namesake->oid) == extension) != is_own &&
-			(is_own ? makes_ambiguous(namesake, function) : makes_ambiguous(function, namesake)))
-			ereport(ERROR, (errcode(ERRCODE_RESERVED_NAME),
-							errmsg("function name \"%s\" is reserved in the schema of paxoskv",
-								   NameStr(function->proname)),
-							errdetail("An overload would make calls of the extension's function ambiguous."),
-							errhint("Give your function another name or schema.")));
-	}
-	ReleaseSysCacheList(namesakes);
-}
-
+/*
+ * An overload with default arguments would make every call of a backup function ambiguous, and so stop backups, archiving, and the
+ * restore of any archive that contains it.  Older functions stay open to overloading, because released versions allowed it.
+ */
 static void check_function_name(Oid function)
 {
+	static const char *const reserved[] = {
+		"paxos_backup",        "paxos_archive_read",  "paxos_archive_report", "paxos_archive_drop",
+		"paxos_restore_begin", "paxos_restore_write", "paxos_restore_finish"};
 	Relation catalog = table_open(ProcedureRelationId, AccessShareLock);
 	ScanKeyData key;
 	SysScanDesc scan;
@@ -261,8 +235,19 @@ static void check_function_name(Oid function)
 
 	ScanKeyInit(&key, Anum_pg_proc_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(function));
 	scan = systable_beginscan(catalog, ProcedureOidIndexId, true, SnapshotSelf, 1, &key);
-	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		check_overloads((Form_pg_proc) GETSTRUCT(tuple));
+	tuple = systable_getnext(scan);
+	for (int i = 0; HeapTupleIsValid(tuple) && i < (int) lengthof(reserved); i++)
+	{
+		Form_pg_proc row = (Form_pg_proc) GETSTRUCT(tuple);
+		Oid extension;
+
+		if (strcmp(NameStr(row->proname), reserved[i]) == 0 &&
+			OidIsValid(extension = get_extension_oid(PAXOSKV_EXTENSION, true)) &&
+			row->pronamespace == extension_schema(extension))
+			ereport(ERROR, (errcode(ERRCODE_RESERVED_NAME),
+							errmsg("function name \"%s\" is reserved in the schema of paxoskv", reserved[i]),
+							errhint("Choose another name or schema.")));
+	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 }
@@ -275,7 +260,7 @@ void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, 
 	/* ALTER TABLE, which could drop a part of one, is refused before it runs. */
 	if (access == OAT_DROP && (waiver.drop || !client_in_store_database()))
 		return;
-	if (catalog == ProcedureRelationId && access != OAT_DROP && (creating_extension || !superuser()))
+	if (catalog == ProcedureRelationId && access != OAT_DROP && !superuser())
 		check_function_name(object);
 	if (catalog == InheritsRelationId)
 		check_inheritance(object, argument);

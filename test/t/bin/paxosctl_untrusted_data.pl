@@ -104,21 +104,6 @@ SQL
 	is($ctl->complete("$line transfer-leader "), "1\n", '... or of nodes');
 }
 
-# No argument types could tell these from the extension's functions.
-for my $sql (
-	'CREATE FUNCTION public.paxos_status(int DEFAULT 0) RETURNS int RETURN 1',
-	'CREATE FUNCTION public.paxos_sync() RETURNS int RETURN 1',
-	'CREATE FUNCTION public.f(int DEFAULT 0) RETURNS int RETURN 1; ALTER FUNCTION f RENAME TO paxos_status')
-{
-	like($cluster->try(1, "BEGIN; SET LOCAL ROLE app; $sql; ROLLBACK")->{err}, qr/42939: .* is reserved/, "an ambiguous overload is refused: $sql");
-}
-is($cluster->try(1, 'SET ROLE app; CREATE FUNCTION public.paxos_mine(int DEFAULT 0) RETURNS int RETURN 1')->{state}, '00000', '... but not a function of another name');
-my $plain = PaxosKV::Cluster->new(nodes => 1, start => 0);
-$plain->start(1);
-$plain->query(1, 'CREATE ROLE app; CREATE FUNCTION paxos_status(int DEFAULT 0) RETURNS int RETURN 1; ALTER FUNCTION paxos_status OWNER TO app');
-like($plain->try(1, 'CREATE EXTENSION paxoskv')->{err}, qr/42939: .* is reserved/, 'such a function cannot precede the extension either');
-$plain->stop(1);
-
 # With an older extension, anyone with CREATE on its schema can take the name of a newer function.
 $node->safe_psql('postgres', <<'SQL');
 ALTER FUNCTION paxos_keep_alive(bigint) RENAME TO paxos_other_name;
