@@ -83,13 +83,14 @@ WHERE pg_temp.answer(format(query, source)) IS DISTINCT FROM pg_temp.answer(form
 SELECT pg_temp.answer(query), pg_temp.pages(query) < 80 AS is_cheap
 FROM format($$SELECT key FROM paxoskv.data WHERE key ~>=~ 'q/110000' AND key ~<~ 'q/110001' OR key ~>~ 'q/b' ORDER BY key$$) AS query;
 
--- A lookup leaves a list to the filter, because the index would sort that for each row.
+-- A lookup leaves a long list to the filter, because the index would sort that for each row.
 DO $$
 DECLARE
 	plan jsonb;
 BEGIN
 	EXPLAIN (ANALYZE, FORMAT JSON)
-	SELECT (SELECT value FROM by_prefix WHERE key = flag AND key IN ('q/a', 'q/B')) FROM orders WHERE id < 10 INTO plan;
+	SELECT (SELECT value FROM by_prefix WHERE key >= flag AND key <= flag AND key = ANY (array_fill('q/a'::text, '{1000}')))
+	FROM orders WHERE id < 10 INTO plan;
 	RAISE NOTICE 'discarded by each lookup: %',
 		jsonb_path_query_first(plan, '$.** ? (@."Node Type" == "Custom Scan")."Rows Removed by Filter"');
 END

@@ -28,6 +28,9 @@
 #define USE_AS_ROW_COUNT 0
 #define USE_AS_LIST (-1)
 
+/* The index sorts a list again at each restart, so a longer one is left to the filter if other conditions change between restarts. */
+#define REPEATED_LIST_MAX 100
+
 /* A description is a list of integers, which ends with the use of each expression. */
 enum
 {
@@ -295,8 +298,8 @@ RowWindow range_window_evaluate(const WindowState *state, ExprContext *context)
 
 			if (is_fixed)
 				window.fixed_keys = keys;
-			/* The index sorts the list at each restart, which would make the lookup of one key as slow as the list is long. */
-			if (!list_member_int(state->uses, BTEqualStrategyNumber))
+			if (!is_fixed || bms_is_empty(state->changing) ||
+				ArrayGetNItems(ARR_NDIM(keys), ARR_DIMS(keys)) <= REPEATED_LIST_MAX)
 				window.keys = keys;
 		}
 		else if (lfirst_int(use) != USE_AS_ROW_COUNT)

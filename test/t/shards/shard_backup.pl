@@ -166,11 +166,11 @@ like(run('b', 'restore', $moving, '--partition', 'docs'), qr/^0\|.*0 to insert, 
 # A restore reads the keys of the shards later than the rows that attach them to their leases.
 my $writer = $store->shard('a')->patient_client(1);
 $writer->send(q{DO $$BEGIN WHILE paxos_get('restored') IS NULL LOOP
-	PERFORM paxos_lease_put(paxoskv.lease_of('docs', 'leased'), 'leased', 'x', 'docs'); END LOOP; END$$});
-like(run('a', 'restore', $moving, '--partition', 'docs'), qr/^0\|.* 0 to delete/s, 'a leased key that is written meanwhile is left alone') for 1 .. 5;
+	PERFORM paxos_lease_put(paxos_lease('1 h'), key, 'x', 'docs') FROM unnest(ARRAY['leased', 'new' || random()]) AS key; END LOOP; END$$});
+like(run('a', 'restore', $moving, '--partition', 'docs'), qr/^0\|.* 0 to delete/s, 'leased keys that are written or created meanwhile are left alone') for 1 .. 5;
 $store->query('a', q{SELECT paxos_put('restored', '')});
 $writer->await;
-$store->query('a', q{SELECT paxos_delete('restored')});
+$store->query('a', q{SELECT paxos_delete('restored'), paxos_delete_prefix('new', 'docs')});
 
 # ---------------------------------------------------------------- refused and interrupted restores
 

@@ -64,6 +64,9 @@ static bool begin_snapshot(struct connection *connection, const struct arguments
 		"SET LOCAL search_path = pg_catalog, pg_temp",
 		/* With outdated statistics, the planner would compare each key with every leased one. */
 		"SET LOCAL enable_nestloop = off",
+		/* It could also compare each key with the whole list of partitions. */
+		arguments->option[OPTION_PREFIX] != NULL ? "SET LOCAL enable_seqscan = off"
+												 : "SET LOCAL enable_seqscan = on",
 		/* Naming the keys in the first query makes the snapshot wait for that consistency. */
 		"SELECT paxoskv.may_read('paxoskv:leases', 'key/'), EXISTS (SELECT FROM paxoskv.data LIMIT 0)"};
 	struct statement step = {.is_verbatim = true, .in_transaction = true, .keeps_interrupt = true};

@@ -52,10 +52,7 @@ static bool connect_to_target(struct part *part, const struct connection *model)
 
 /* ---------------------------------------------------------------- what is restored */
 
-/*
- * Returns the condition on which key k of the cluster is replaced by the backup's key w.  A TTL starts over, so a key that has one on either side
- * always is.  With shards, k is read later than paxoskv.kv, which alone can therefore tell whether the key is leased.
- */
+/* Returns the condition on which the backup's key w replaces key k of the cluster.  A TTL on either side starts over or ends. */
 static const char *needs_write(struct part *part)
 {
 	const char *has_ttl =
@@ -63,12 +60,16 @@ static const char *needs_write(struct part *part)
 			? part_format(part, "%s.paxos_ttl(k.key, k.partition) IS NOT NULL", part->target->schema)
 			: "octet_length(k.hash) > 16";
 
-	return part_format(
-		part,
-		"((w.key, w.value) IS DISTINCT FROM (k.key, k.value) OR w.ttl_ms > 0 OR %s) AND NOT EXISTS ("
-		"SELECT FROM (SELECT k.key FROM %s AS k, paxoskv.kv AS l WHERE " ATTACHES_KEY ") AS leased "
-		"WHERE leased.key = k.key)",
-		has_ttl, part_selection(part, "paxoskv.kv", "true"));
+	return part_format(part, "(w.key, w.value) IS DISTINCT FROM (k.key, k.value) OR w.ttl_ms > 0 OR %s",
+					   has_ttl);
+}
+
+/* With shards, the comparison reads keys that are newer than its snapshot.  Only a later statement can tell which of them are leased. */
+static bool spare_leased_keys(struct part *part)
+{
+	return part_run(part, format_text("DELETE FROM pg_temp.changes WHERE key IN "
+									  "(SELECT k.key FROM %s AS k, paxoskv.kv AS l WHERE " ATTACHES_KEY ")",
+									  part_selection(part, "paxoskv.kv", "true")));
 }
 
 /* Fills pg_temp.changes. */
@@ -87,7 +88,8 @@ static bool find_changes(struct part *part)
 				   "WHEN k.key IS NULL THEN 'insert' ELSE 'update' END AS action, partition, key, w.value, "
 				   "w.revision, "
 				   "w.written_at, w.ttl_ms FROM %s AS w FULL JOIN %s AS k USING (partition, key) WHERE %s",
-				   part->wanted, current, differs));
+				   part->wanted, current, differs)) &&
+		   (part->fills_table || spare_leased_keys(part));
 }
 
 /* ---------------------------------------------------------------- changing the target */
