@@ -169,7 +169,10 @@ my $rows_read = q{SELECT seq_tup_read + (SELECT sum(idx_tup_read) FROM pg_stat_a
 $cluster->query(1, "SELECT paxos_batch_json(jsonb_object_agg('many/' || i, ''::text)) FROM generate_series(1, 20000) AS i GROUP BY i / 1000");
 $cluster->query(1, 'ANALYZE paxoskv.kv');
 my $read_before = $cluster->wait_for('the statistics', sub { $cluster->query(1, $rows_read) });
-is(join(' ', ($first->run('export', '--all', '--prefix', 'a/l', '-'))[1] =~ /"partition":"(\w+)"/g), 'default moved', '--prefix selects keys of all partitions');
+{
+	local $ENV{PGAPPNAME} = 'paxosctl';
+	is(join(' ', ($first->run('export', '--all', '--prefix', 'a/l', '-'))[1] =~ /"partition":"(\w+)"/g), 'default moved', '--prefix selects keys of all partitions');
+}
 cmp_ok($cluster->wait_for('the statistics', sub { $cluster->query(1, $rows_read) }) - $read_before, '<', 10000, '... without reading the others');
 
 my $leader = $cluster->leader;
@@ -184,8 +187,16 @@ sub stuck_import
 	PaxosKV::Cluster::write_lines($file, etcd_export());
 	$cluster->suspend_at($ids[0], 'batch_uncommitted');
 	my $run = PaxosKV::Ctl->new($cluster, @ids)->start('import', $file, '--timeout', @ids > 1 ? $cluster->patience : 10);
-	$cluster->wait_for('the first batch', sub { count($other) });
-	return $run;
+	$cluster->wait_until_suspended($ids[0]);
+	my $needs_id = q{SELECT count(*) FROM pg_stat_activity
+		WHERE query ~ 'paxos_request_id' AND wait_event_type = 'Extension' AND query_start < now() - interval '1 s'};
+	$cluster->wait_for('the first batch', sub { count($other) || $cluster->query($ids[0], $needs_id) });
+	return $run if count($other);
+
+	# The node has stopped at one of the lease keeper's commands instead, so the import could not even begin.
+	$run->{handle}->kill_kill;
+	$cluster->resume($ids[0]);
+	return stuck_import(@ids);
 }
 
 my $run = stuck_import($follower);
