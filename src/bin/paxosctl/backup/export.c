@@ -31,7 +31,7 @@
 static const char keys_query[] =
 	"SELECT CASE WHEN l.key IS NULL THEN format('{\"partition\":%s,\"key\":%s,\"value\":%s%s}\n', "
 	"to_json(k.partition), to_json(k.key), to_json(k.value), "
-	"',\"ttl\":' || ceil(least(" TTL_SECONDS ", CASE WHEN octet_length(k.hash) > 16 THEN "
+	"',\"ttl\":' || ceil(least(" TTL_SECONDS ", CASE WHEN " HAS_TTL " THEN "
 	"greatest(" EXPIRY_EPOCH " - extract(epoch FROM now()), 1) END))) END "
 	"FROM paxoskv.kv AS k LEFT JOIN paxoskv.kv AS l ON " ATTACHES_KEY " "
 	"WHERE (k.partition = $1 OR $1 IS NULL AND k.partition NOT IN ('paxoskv:cluster', 'paxoskv:commits', "

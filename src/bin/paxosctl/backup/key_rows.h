@@ -11,9 +11,10 @@
 	"l.partition = 'paxoskv:leases' AND starts_with(l.key, 'key/') AND l.revision = k.revision "             \
 	"AND l.value = octet_length(k.partition) || ':' || k.partition || k.key"
 
-/* A struct key_expiry follows the 16 bytes of the hash (catalog/kv_scan.h).  These are NULL if key k has no TTL. */
+/* If key k has a TTL, a struct key_expiry follows the 16 bytes of its hash (catalog/kv_scan.h).  Otherwise its fields are NULL here. */
+#define HAS_TTL "octet_length(k.hash) > 16"
 #define EXPIRY_FIELD(offset)                                                                                 \
-	"CASE WHEN octet_length(k.hash) > 16 THEN (SELECT sum(get_byte(k.hash, " #offset                         \
+	"CASE WHEN " HAS_TTL " THEN (SELECT sum(get_byte(k.hash, " #offset                                       \
 	" + i)::bigint << 8 * i) FROM generate_series(0, 7) AS i) END"
 #define TTL_SECONDS EXPIRY_FIELD(16) " / 1e3"
 #define EXPIRY_EPOCH EXPIRY_FIELD(32) " / 1e6"

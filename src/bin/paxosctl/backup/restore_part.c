@@ -58,7 +58,7 @@ static const char *needs_write(struct part *part)
 	const char *has_ttl =
 		part->first_shard.n_nodes > 0
 			? part_format(part, "%s.paxos_ttl(k.key, k.partition) IS NOT NULL", part->target->schema)
-			: "octet_length(k.hash) > 16";
+			: HAS_TTL;
 
 	return part_format(part, "(w.key, w.value) IS DISTINCT FROM (k.key, k.value) OR w.ttl_ms > 0 OR %s",
 					   has_ttl);
